@@ -1,5 +1,5 @@
 # New pods avoid the emptiest nodes, so fewer are evicted when the load falls.
-end: 2h
+end: 3h
 speed: {poll: 60s}
 providers:
   cloud: {boots: 60s}
@@ -15,16 +15,16 @@ timeline:
   - {at: 0min, event: pods, app: web, replicas: 26, requests: {cpu: 1000m, memory: 1000Mi}}
   - {at: 0min, event: pods, app: api, replicas: 30, requests: {cpu: 500m, memory: 1000Mi}}
   - {at: 0min, event: pods, app: cache, replicas: 27, requests: {cpu: 1000m, memory: 1000Mi}}
-  - {at: 8min, event: pods, app: web, replicas: 27}
+  - {at: 8min, event: pods, app: api, replicas: 38}
   - {at: 17min, event: pods, app: api, replicas: 43}
-  - {at: 26min, event: pods, app: web, replicas: 37}
-  - {at: 35min, event: pods, app: cache, replicas: 28}
-  - {at: 44min, event: pods, app: cache, replicas: 33}
-  - {at: 53min, event: pods, app: web, replicas: 41}
-  - {at: 62min, event: pods, app: api, replicas: 37}
-  - {at: 71min, event: pods, app: web, replicas: 39}
-  - {at: 80min, event: pods, app: web, replicas: 27}
-  - {at: 89min, event: pods, app: web, replicas: 27}
-  - {at: 98min, event: pods, app: web, replicas: 17}
-  - {at: 107min, event: pods, app: web, replicas: 3}
-expect: {waiting: 0, evictions: 12}
+  - {at: 26min, event: pods, app: api, replicas: 47}
+  - {at: 35min, event: pods, app: api, replicas: 48}
+  - {at: 44min, event: pods, app: api, replicas: 59}
+  - {at: 53min, event: pods, app: cache, replicas: 32}
+  - {at: 62min, event: pods, app: web, replicas: 19}
+  - {at: 71min, event: pods, app: web, replicas: 14}
+  - {at: 80min, event: pods, app: api, replicas: 55}
+  - {at: 89min, event: pods, app: cache, replicas: 22}
+  - {at: 98min, event: pods, app: cache, replicas: 17}
+  - {at: 107min, event: pods, app: web, replicas: 7}
+expect: {waiting: 0, evictions: 20}

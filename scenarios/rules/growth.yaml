@@ -28,4 +28,4 @@ timeline:
   - {at: 89min, event: pods, app: web, replicas: 14}
   - {at: 98min, event: pods, app: api, replicas: 15}
   - {at: 107min, event: pods, app: api, replicas: 13}
-expect: {waiting: 0, cost: 5.2}
+expect: {waiting: 0, cost: 5.2, evictions: 40}

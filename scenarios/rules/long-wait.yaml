@@ -1,4 +1,4 @@
-# One of two nodes is unneeded for half an hour, while pods keep arriving. Then the load returns, so a drain would have
+# One of two nodes is unneeded for 25 minutes, while pods keep arriving. Then the load returns, so a drain would have
 # moved its pods for nothing.
 end: 1h
 providers: {cloud: {boots: 60s}}
@@ -13,5 +13,5 @@ timeline:
   - {at: 5min, event: pods, app: peak, replicas: 0}
   - {at: 12min, event: pods, app: small, replicas: 1, requests: {cpu: 10m}}
   - {at: 24min, event: pods, app: small, replicas: 2}
-  - {at: 35min, event: pods, app: peak, replicas: 2}
+  - {at: 30min, event: pods, app: peak, replicas: 2}
 expect: {waiting: 0, evictions: 0, machines: {nodes: 2}}

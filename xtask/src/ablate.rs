@@ -169,7 +169,6 @@ mod tests {
             "reserved" => "consolidation/small-jobs-leave-the-large-node-alone".into(),
             "steady-wait" => "constraints/full-node-pins-a-host-spread".into(),
             "tight-fit" => "scaling/kubernetes-last-nodes-have-room-to-spare".into(),
-            "waiting-first" => "consolidation/short-needs-only-delay-a-removal".into(),
             _ => format!("rules/{rule}"),
         }
     }

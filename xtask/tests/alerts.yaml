@@ -1,4 +1,4 @@
-# Tests of the chart's alerts about a leader that does not plan: promtool test rules xtask/tests/alerts.yaml
+# Tests of the chart's alerts that depend on time: promtool test rules xtask/tests/alerts.yaml
 #
 # Each series has one sample a minute. `1x9` is ten times 1, `0+60x9` counts up by 60, and `_x9` is nine missing samples.
 rule_files: [../../deploy/helm/ostler/monitoring/alerts.yaml]
@@ -89,3 +89,16 @@ tests:
       - expr: *firing
         eval_time: 9m
         exp_samples: [{labels: '{alertname="OstlerKeepsRestarting", job="ostler"}', value: 1}]
+
+  - name: a renewal that a pod has blocked for a day, and a slow one that goes on
+    interval: 5m
+    input_series:
+      - {series: 'ostler_nodes_awaiting_renewal{workload="prod", pool="stuck", reason="app_at_limit"}', values: 3x320}
+      - {series: 'ostler_nodes_awaiting_renewal{workload="prod", pool="slow", reason="budget"}', values: 3x150 2x170}
+    promql_expr_test:
+      - expr: count by (pool, reason) (ALERTS{alertname="OstlerRenewalStalled"})
+        eval_time: 20h
+        exp_samples: []
+      - expr: count by (pool, reason) (ALERTS{alertname="OstlerRenewalStalled"})
+        eval_time: 25h
+        exp_samples: [{labels: '{pool="stuck", reason="app_at_limit"}', value: 1}]

@@ -164,6 +164,7 @@ fn option(offering: &Offering) -> Result<OfferingOption, String> {
         pool: Pool { kind: PoolKind::Listed, max: Some(NODES_MAX), ..Pool::from_name(offering.pool) }.into(),
         unavailable: false,
         recently_failed: false,
+        is_refused: false,
         is_too_small: false,
         removed_from_config: false,
     })

@@ -186,6 +186,7 @@ fn pool(kind: &Type, template: &KubeNode) -> OfferingOption {
         unavailable: false,
         removed_from_config: false,
         recently_failed: false,
+        is_refused: false,
         is_too_small: false,
     }
 }

@@ -372,6 +372,8 @@ async fn metrics_for_a_scraper() {
         # TYPE ostler_machines_held_price_per_hour gauge
         # HELP ostler_nodes_overdue Nodes that are due for removal, and stay for work that would not survive their removal. The label says why they should be removed.
         # TYPE ostler_nodes_overdue gauge
+        # HELP ostler_nodes_awaiting_renewal Kubernetes nodes that are outdated or too old, by what their renewal waits for. Nodes whose renewal a budget of zero forbids do not count.
+        # TYPE ostler_nodes_awaiting_renewal gauge
         # HELP ostler_pool_machines Machines of the pool by state, without terminated ones.
         # TYPE ostler_pool_machines gauge
         ostler_pool_machines{workload="demo",pool="head",state="running"} 1.0

@@ -36,7 +36,6 @@ fn node_pools_are_read_from_a_file() {
         # docs/providers/karpenter.md shows how to switch with `ostler handover`, and how to go back.
         #
         # Not converted, or not exactly:
-        # - NodePool general: its `consolidateAfter` is Karpenter's default of 0s, so Ostler's own default applies, which evicts fewer pods. To remove nodes at once, set `scale_down.unneeded: 0s`
         # - Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`
         workloads:
           cluster:
@@ -51,6 +50,7 @@ fn node_pools_are_read_from_a_file() {
                 max_age: "168h"
                 provider: karpenter
                 requirements: [{key: node.kubernetes.io/instance-type, operator: In, values: [m7i.large]}]
+                scale_down: {consolidate_after: "0s"}
                 template:
                   node_class: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}
                   node_pool: {name: general}
@@ -63,7 +63,6 @@ fn node_pools_are_read_from_a_file() {
             prices: |
               m7i.large 2 8Gi 0.1 a
         --- stderr
-        note: NodePool general: its `consolidateAfter` is Karpenter's default of 0s, so Ostler's own default applies, which evicts fewer pods. To remove nodes at once, set `scale_down.unneeded: 0s`
         note: Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`
         --- exit 0
     "##]]);

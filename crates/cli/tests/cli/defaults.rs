@@ -42,7 +42,7 @@ fn the_spellings_of_karpenter_get_a_hint() {
     let test_env = TestEnv::new();
     for (pool, workload, hint) in [
         ("disruption: {consolidateAfter: 1m},", "", "is `scale_down`"),
-        ("", "scale_down: {consolidateAfter: 1m},", "is `scale_down.unneeded`"),
+        ("", "scale_down: {consolidateAfter: 1m},", "is a pool's `scale_down.consolidate_after`"),
         ("expireAfter: 720h,", "", "`max_age`"),
         ("taints: [{key: gpu, value: 'yes', effect: NoExecute}],", "", "write `gpu=yes:NoExecute`"),
         ("startup_taints: [{key: cilium, effect: NoSchedule}],", "", "write `cilium:NoSchedule`"),

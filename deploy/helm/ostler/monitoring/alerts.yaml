@@ -47,6 +47,16 @@ groups:
         expr: time() - ostler_paused_timestamp_seconds > 86400
         labels: {severity: warning}
         annotations: {summary: "An operator paused workload {{ $labels.workload }} more than a day ago, so no node is removed or renewed."}
+      - alert: OstlerRenewalStalled
+        # The pool has had such nodes all day (288 samples, less an hour for restarts), and their number never fell.
+        expr: >-
+          sum by (workload, pool, reason) (ostler_nodes_awaiting_renewal) and on (workload, pool) (
+          count_over_time(sum by (workload, pool) (ostler_nodes_awaiting_renewal)[1d:5m]) >= 276
+          and resets(sum by (workload, pool) (ostler_nodes_awaiting_renewal)[1d:5m]) == 0)
+        labels: {severity: warning}
+        annotations:
+          summary: "The renewal of {{ $value }} nodes in pool {{ $labels.pool }} of workload {{ $labels.workload }} has made no progress for a day: {{ $labels.reason }}."
+          description: "`ostler status` names the nodes, and the pod or budget that keeps each."
       - alert: OstlerMachinesHeld
         expr: ostler_machines_held_price_per_hour and ostler_machines_held > 0
         for: 15m

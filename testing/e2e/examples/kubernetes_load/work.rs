@@ -256,6 +256,7 @@ fn option(pool: &Pool, size: Size) -> OfferingOption {
 
         unavailable: false,
         recently_failed: false,
+        is_refused: false,
         is_too_small: false,
         removed_from_config: false,
     }

@@ -96,6 +96,7 @@ fn option(pool: &super::random::Pool) -> OfferingOption {
         .into(),
         unavailable: false,
         recently_failed: false,
+        is_refused: false,
         is_too_small: false,
         removed_from_config: false,
     }

@@ -9,7 +9,8 @@ use ostler_model::kube::PodCounts;
 use ostler_model::{NodeStatus, Price};
 use ostler_planner::{LastLaunch, PoolReport, Reason};
 use ostler_wire::NodeStatusLine;
-use std::collections::BTreeMap;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Defines `METRICS`. Each entry is `"name" Kind ["label", …] "help" => function;`, where the function adds the
 /// metric's current samples.
@@ -148,6 +149,7 @@ metrics! {
     "ostler_machines_held" Gauge ["workload", "reason"] "Machines that are left alone because Ostler cannot tell whether work runs on them, including those without proof of ownership. The label has the reason code." => |data, samples| add_held_machines(data, samples, |_| 1.0);
     "ostler_machines_held_price_per_hour" Gauge ["workload", "reason"] "What those machines cost in an hour, from the configured prices." => |data, samples| add_held_machines(data, samples, |price| currency_units(price.0));
     "ostler_nodes_overdue" Gauge ["workload", "cause"] "Nodes that are due for removal, and stay for work that would not survive their removal. The label says why they should be removed." => add_overdue_nodes;
+    "ostler_nodes_awaiting_renewal" Gauge ["workload", "pool", "reason"] "Kubernetes nodes that are outdated or too old, by what their renewal waits for. Nodes whose renewal a budget of zero forbids do not count." => add_nodes_awaiting_renewal;
     "ostler_pool_machines" Gauge ["workload", "pool", "state"] "Machines of the pool by state, without terminated ones." => |data, samples| {
         for_each_pool(data, |labels, pool| {
             let [workload, name] = labels;
@@ -289,6 +291,34 @@ fn count_by_status(nodes: &[NodeStatusLine]) -> BTreeMap<&'static str, u32> {
         *counts.entry(status).or_default() += 1;
     }
     counts
+}
+
+fn add_nodes_awaiting_renewal(data: &ScrapeData, samples: &mut Samples) {
+    for workload in &data.status.workloads {
+        let Some(report) = &workload.report else { continue };
+        let due: BTreeSet<_> = report.pods.iter().flat_map(|pods| &pods.due_for_renewal).collect();
+
+        let mut counts: BTreeMap<(&str, String), u32> = BTreeMap::new();
+        for instance in report.instances.iter().filter(|instance| due.contains(&instance.instance)) {
+            let reason = instance.reason.as_ref().map_or_else(|| "unknown".to_owned(), specific_code);
+            *counts.entry((instance.offering.presumed_pool(), reason)).or_default() += 1;
+        }
+        for ((pool, reason), count) in counts {
+            samples.add(&[workload.workload.as_str(), pool, &reason], f64::from(count));
+        }
+    }
+}
+
+/// The reason's code. For a node that is kept, the name that the API's JSON gives to why it is kept.
+fn specific_code(reason: &Reason) -> String {
+    if let Reason::NodeKept { why } = reason {
+        match serde_json::json!(why) {
+            Value::String(name) => return name,
+            Value::Object(variant) => return variant.keys().cloned().collect(),
+            _ => {}
+        }
+    }
+    reason.code().to_owned()
 }
 
 fn add_unneeded_nodes(data: &ScrapeData, samples: &mut Samples) {

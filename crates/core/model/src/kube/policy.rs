@@ -6,7 +6,8 @@ use crate::gate::DrainMotive;
 use crate::headroom::PoolHeadroom;
 use crate::id::OfferingId;
 use crate::id::PoolRef;
-use crate::time::Millis;
+use crate::label::Labels;
+use crate::time::{Millis, Timestamp};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -114,6 +115,12 @@ pub struct PoolRules {
     pub utilization_threshold_percent: Option<u32>,
     /// Overrides [`KubePolicy::unneeded`].
     pub unneeded: Option<Millis>,
+    /// Overrides [`KubePolicy::unneeded`] only for nodes that have pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unneeded_with_pods: Option<Millis>,
+    /// The least time for which a node must have been unneeded, whatever wait Ostler would choose.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consolidate_after: Option<Millis>,
     /// Overrides [`KubePolicy::consolidate`].
     pub consolidate: Option<bool>,
     /// Nodes of this age are replaced.
@@ -338,10 +345,24 @@ impl KubePolicy {
     /// How long a node of the offering must have been unneeded before it is removed. A pool's own `unneeded` applies to
     /// its empty nodes too.
     pub fn unneeded_for(&self, offering: &OfferingId, is_empty: bool) -> Millis {
-        if let Some(unneeded) = self.rules(offering).and_then(|rules| rules.unneeded) {
+        let rules = self.rules(offering);
+        if let Some(unneeded) = rules.and_then(|rules| rules.unneeded) {
             return unneeded;
         }
-        if is_empty { self.empty.unwrap_or(self.unneeded) } else { self.unneeded }
+        let overridden = if is_empty { self.empty } else { rules.and_then(|rules| rules.unneeded_with_pods) };
+        overridden.unwrap_or(self.unneeded)
+    }
+
+    /// Whether a budget of zero nodes forbids drains of a node with these labels, for the reasons that `covers` accepts.
+    pub fn forbids_drains(
+        &self,
+        labels: &Labels,
+        now: Timestamp,
+        covers: impl Fn(&DrainBudget) -> bool,
+    ) -> bool {
+        self.drain_budgets.iter().any(|budget| {
+            budget.nodes.is_zero() && budget.applies_at(now) && budget.selects(labels) && covers(budget)
+        })
     }
 
     /// Whether the pod's priority is so low that no node is launched or kept for it.

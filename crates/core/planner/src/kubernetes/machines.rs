@@ -240,6 +240,9 @@ impl MachineBuilder<'_, '_> {
     }
 
     /// Why the machine must be replaced whatever that costs. If several causes apply, returns the most urgent one.
+    ///
+    /// While a budget of zero nodes forbids a renewal, that is no cause. The node is then an ordinary candidate, so it
+    /// can be removed once it is empty or underutilized.
     fn forced_replacement_cause(
         &self,
         matched: &MatchedInstance<'_>,
@@ -249,19 +252,24 @@ impl MachineBuilder<'_, '_> {
         if self.offerings[matched.offering?].removed_from_config {
             return Some(RemovalCause::RemovedFromConfig);
         }
-        if let Some(node) = node {
-            if self.broken.is_due_for_replacement(self.draft, self.policy, &node.id) {
-                return Some(RemovalCause::Broken);
-            }
-
-            // A node cannot be older than its launch, even if the API server's clock is behind.
-            let created_at = node.created_at.max(launched_at.unwrap_or_default());
-            let age = self.draft.snapshot.now.since(created_at);
-            if matched.rules.and_then(|rules| rules.max_age).is_some_and(|max_age| age >= max_age) {
-                return Some(RemovalCause::Expired);
-            }
+        let is_outdated = is_outdated(self.draft, matched.instance);
+        let Some(node) = node else { return is_outdated.then_some(RemovalCause::Outdated) };
+        if self.broken.is_due_for_replacement(self.draft, self.policy, &node.id) {
+            return Some(RemovalCause::Broken);
         }
-        is_outdated(self.draft, matched.instance).then_some(RemovalCause::Outdated)
+
+        let now = self.draft.snapshot.now;
+        let is_allowed = |cause: RemovalCause| {
+            !self.policy.forbids_drains(&node.labels, now, |budget| budget.covers(cause.into()))
+        };
+
+        // A node cannot be older than its launch, even if the API server's clock is behind.
+        let age = now.since(node.created_at.max(launched_at.unwrap_or_default()));
+        let is_expired = matched.rules.and_then(|rules| rules.max_age).is_some_and(|max_age| age >= max_age);
+        if is_expired && is_allowed(RemovalCause::Expired) {
+            return Some(RemovalCause::Expired);
+        }
+        (is_outdated && is_allowed(RemovalCause::Outdated)).then_some(RemovalCause::Outdated)
     }
 
     /// Why the settings of the machine's pool forbid its removal: scale-down is off, or a rollout is in progress.

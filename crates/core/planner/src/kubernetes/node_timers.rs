@@ -103,9 +103,12 @@ fn update_unneeded_timers(memory: &mut KubeMemory, input: &ScalingInput<'_>, dec
     }
 
     // The policy may have made an unneeded node's wait before its removal longer than configured.
-    // Store a longer wait, so that the timer keeps correspondingly more time while it decays.
+    // Store a longer wait, so that the timer keeps correspondingly more time while it decays. A NotReady node waits for
+    // its unready timer instead.
     for &(machine, removal_wait) in &decision.removal_waits {
-        if let Some(timer) = node_id(input, machine).and_then(|id| counting.get_mut(id)) {
+        if input.machines[machine].unready_since.is_none()
+            && let Some(timer) = node_id(input, machine).and_then(|id| counting.get_mut(id))
+        {
             let wait = removal_wait.ends_at.since(removal_wait.unneeded_since);
             timer.long_wait = if wait > wait_for_occupied_node(input, machine) { Some(wait) } else { None };
         }

@@ -44,6 +44,7 @@ pub(super) fn offering_options(
             unavailable: draft.active_backoff(&offering.id).is_some() || !draft.has_listing(&offering.id),
             // An offering that is sold out or has failed recently is used only if no other suits the pods.
             recently_failed: draft.health(offering).is_last_resort(),
+            is_refused: draft.health(offering).is_refused(),
             is_too_small: too_small.contains(&index),
             removed_from_config: false,
         });
@@ -157,6 +158,7 @@ fn former_offering_option(draft: &Draft<'_>, offering: &Offering, template: Kube
         max: 0,
         unavailable: true,
         recently_failed: false,
+        is_refused: false,
         is_too_small: false,
         removed_from_config: true,
     }

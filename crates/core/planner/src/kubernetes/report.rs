@@ -20,7 +20,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, PODS, Pod};
-use ostler_model::{LaunchCause, NodeId, Offering, OfferingIx, RemovalCause, Resources, SpecIx};
+use ostler_model::{InstanceId, LaunchCause, NodeId, Offering, OfferingIx, RemovalCause, Resources, SpecIx};
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::fleet::{MachineIx, Stage};
 use ostler_scaling::kubernetes::types::{
@@ -35,7 +35,26 @@ pub(super) fn report_decision(draft: &mut Draft<'_>, prepared: &PreparedInput<'_
     report_nodes(draft, prepared, decision);
     report_former_offerings(draft, &prepared.input);
     report_unschedulable_pods(draft, prepared.input.cluster, decision);
-    draft.report.pods = Some(pods_report(&prepared.input, decision));
+    let due_for_renewal = due_for_renewal(draft, prepared);
+    draft.report.pods = Some(PodsReport { due_for_renewal, ..pods_report(&prepared.input, decision) });
+}
+
+/// The instances whose nodes are being renewed or wait for that, except where the user has turned scale-down off.
+fn due_for_renewal(draft: &Draft<'_>, prepared: &PreparedInput<'_>) -> Vec<InstanceId> {
+    let mut due = Vec::new();
+    for (machine, serial) in prepared.input.machines.iter().zip(&prepared.serials) {
+        let is_renewal = machine.forced_replacement.is_some_and(|cause| cause != RemovalCause::Broken);
+        let is_enabled =
+            prepared.input.policy.scale_down && machine.keep_reason != Some(KeepReason::ScaleDownDisabled);
+        if is_renewal
+            && is_enabled
+            && machine.node.is_some()
+            && let Some(serial) = serial
+        {
+            due.push(draft.instances[serial].id().clone());
+        }
+    }
+    due
 }
 
 /// Reports why each node is kept, which nodes need attention, and what unneeded and overpriced nodes cost.

@@ -27,10 +27,10 @@ pub(super) fn wait_for_launches(draft: &mut Draft<'_>, prepared: &PreparedInput<
             continue;
         }
 
-        // Do not wait for a launch of an offering that has just failed, or for one that waits for this very node to
+        // Do not wait for a launch of an offering that the provider refuses, or for one that waits for this very node to
         // free a limit.
         let mut suitable = offerings_suiting_pods_on(draft, input.policy, input.cluster, node);
-        for offering in input.offerings.iter().filter(|offering| offering.recently_failed) {
+        for offering in input.offerings.iter().filter(|offering| offering.is_refused) {
             suitable.remove(&offering.id);
         }
         let is_worth_waiting_for = |other: &Instance| {

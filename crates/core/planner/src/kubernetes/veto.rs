@@ -56,12 +56,7 @@ impl<'r> ActiveDrain<'r> {
         }
 
         // Only a budget of zero stops a drain. Any other budget limits how many drains may begin.
-        let is_forbidden = policy.drain_budgets.iter().any(|budget| {
-            budget.nodes.is_zero()
-                && budget.applies_at(now)
-                && budget.selects(&node.labels)
-                && self.is_covered_by(budget)
-        });
+        let is_forbidden = policy.forbids_drains(&node.labels, now, |budget| self.is_covered_by(budget));
         is_forbidden.then_some(KeepReason::DrainBudgetExhausted)
     }
 

@@ -139,6 +139,9 @@ pub struct PodsReport {
     /// The number of unneeded nodes, whether or not they may be removed yet.
     #[serde(default)]
     pub unneeded_nodes: u64,
+    /// The instances that must be replaced because they are outdated, too old or no longer configured.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub due_for_renewal: Vec<InstanceId>,
     /// The UID and the outcome of each ProvisioningRequest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requests: Vec<(String, ProvisioningStatus)>,

@@ -8,7 +8,7 @@
 use crate::attempts::{LONG_WAIT, LaunchFault, Suspect};
 use crate::draft::Draft;
 use crate::memory::{Memory, OfferingMemory};
-use ostler_model::{Backoff, Failure, Millis, Offering, Policy, Timestamp};
+use ostler_model::{Backoff, Failure, FailureClass, Millis, Offering, Policy, Timestamp};
 use ostler_scaling::ray::types::Shortage as PlacementGroupAdvice;
 
 /// Remembers that a provider refused to give an offering more than a certain number of machines. Ray placement groups
@@ -133,6 +133,16 @@ impl<'m> OfferingHealth<'m> {
         let suspects = &self.memory.attempts.suspects;
         self.offering.is_sold_out
             || suspects.iter().any(|suspect| suspect.makes_last_resort(self.offering, self.policy, self.now))
+    }
+
+    /// Whether the offering is sold out, or is still avoided after a refusal that was more than a transient error.
+    pub(crate) fn is_refused(self) -> bool {
+        let is_definite =
+            |failure: &Failure| !matches!(failure.class, FailureClass::Transient | FailureClass::Throttled);
+        let is_avoided = self.active_backoff().is_some() || self.is_last_resort();
+        self.offering.is_sold_out
+            || (is_avoided
+                && self.refusals().any(|suspect| suspect.refusal.as_ref().is_some_and(is_definite)))
     }
 
     /// Whether the offering is no last resort, and has had no refusal within `availability_recovery`.

@@ -260,6 +260,6 @@ fn a_move_waits_longer_only_where_deletion_costs_can_empty_the_node() {
             .since(plan.report.at)
     };
 
-    assert!(wait(true, false) > Millis::secs(1800));
+    assert_eq!(wait(true, false), Millis::secs(1800));
     assert_eq!([wait(false, false), wait(true, true)], [Millis::secs(900); 2]);
 }

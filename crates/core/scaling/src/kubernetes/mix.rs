@@ -59,8 +59,6 @@ pub(super) struct Mix {
 /// Which of the offerings of a [`Mix`] a replacement may use.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum NodeSizes {
-    /// [`Mix::peak_sizes`]: nodes that are small enough to be removed one by one while the load falls.
-    Peak,
     /// [`Mix::base_sizes`].
     Base,
     /// [`Mix::all_sizes`].
@@ -71,7 +69,6 @@ pub(super) enum NodeSizes {
 impl Mix {
     pub(super) const fn offerings_for(&self, sizes: NodeSizes) -> &BitSet {
         match sizes {
-            NodeSizes::Peak => &self.peak_sizes,
             NodeSizes::Base => &self.base_sizes,
             NodeSizes::All => &self.all_sizes,
         }

@@ -97,12 +97,11 @@ impl PodCosts {
         self.by_priority.get(&priority?)?.get(&spec).copied().filter(|&cost| cost > 0)
     }
 
-    /// The total cost of the machine's movable pods, if the machine may be consolidated and that total is below
-    /// [`OVERPRICED_BELOW_PERCENT`] of its price.
+    /// The total cost of the machine's movable pods, if that is below [`OVERPRICED_BELOW_PERCENT`] of its price.
     pub(super) fn total_if_overpriced(&self, sim: &Simulation<'_>, machine: MachineIx) -> Option<u64> {
         let total = self.total_on_machine(sim, machine)?;
         let limit = sim.machine(machine).price.0.saturating_mul(OVERPRICED_BELOW_PERCENT);
-        let is_overpriced = sim.input.may_consolidate(machine) && total.saturating_mul(100) < limit;
+        let is_overpriced = total.saturating_mul(100) < limit;
         is_overpriced.then_some(total)
     }
 

@@ -39,8 +39,6 @@ pub struct Tuning {
     pub steers_affinity_targets: bool,
     /// Allow the node of an affinity target to be replaced by a larger one than its pods need.
     pub tries_each_offering_for_affinity_target: bool,
-    /// In the order of removal, count a node whose unneeded timer is already running as half as full.
-    pub prefers_waiting_nodes: bool,
     /// While the load stays the same, a node need not wait for the `unneeded` time if pods of the same apps were just
     /// moved after such a wait.
     pub waits_once_at_a_steady_load: bool,
@@ -69,7 +67,6 @@ const DEFAULT: Tuning = Tuning {
     closes_overpriced_nodes: true,
     steers_affinity_targets: true,
     tries_each_offering_for_affinity_target: true,
-    prefers_waiting_nodes: true,
     waits_once_at_a_steady_load: true,
     wait_factor_max: 5,
     added_machines_max: 8,
@@ -104,7 +101,6 @@ pub const RULES: &[Rule] = &[
     ("overpriced", |tuning| tuning.closes_overpriced_nodes = false),
     ("steering", |tuning| tuning.steers_affinity_targets = false),
     ("swaps", |tuning| tuning.tries_each_offering_for_affinity_target = false),
-    ("waiting-first", |tuning| tuning.prefers_waiting_nodes = false),
     ("steady-wait", |tuning| tuning.waits_once_at_a_steady_load = false),
     ("long-wait", |tuning| tuning.wait_factor_max = 0),
     ("more-machines", |tuning| tuning.added_machines_max = 0),

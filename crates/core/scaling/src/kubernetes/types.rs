@@ -227,6 +227,9 @@ pub struct OfferingOption {
     pub unavailable: bool,
     /// Whether launches or machines of this offering have failed recently.
     pub recently_failed: bool,
+    /// Whether the provider has answered that it cannot launch the offering. A timeout is no such answer, and neither
+    /// is a machine that fails to start.
+    pub is_refused: bool,
     /// Whether a maximum allows only a few more machines, and this offering is too small to be one of them.
     pub is_too_small: bool,
     /// Whether the offering is no longer configured. Its machines are then removed, and none are launched.

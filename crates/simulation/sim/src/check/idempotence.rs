@@ -135,7 +135,7 @@ fn undoes(step: &Step, earlier_steps: &[Step]) -> bool {
 }
 
 /// The snapshot of the same moment, with the plan's changes committed.
-fn snapshot_after(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
+pub(super) fn snapshot_after(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
     let mut records: BTreeMap<&InstanceId, &Instance> =
         snapshot.instances.iter().map(|record| (record.id(), record)).collect();
     records.extend(plan.changed.iter().map(|record| (record.id(), record)));

@@ -16,6 +16,7 @@ mod lost_work;
 mod minimum;
 mod mistake_harm;
 mod orphans;
+mod rest;
 mod shadow;
 mod starvation;
 mod suspended;
@@ -28,6 +29,7 @@ mod write_backoff;
 pub(crate) use apps::AppCheck;
 pub(crate) use convergence::check_convergence;
 pub(crate) use idempotence::check_idempotence;
+pub(crate) use rest::RestCheck;
 pub(crate) use shadow::ShadowCheck;
 pub(crate) use starvation::servable_requests;
 

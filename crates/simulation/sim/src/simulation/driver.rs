@@ -145,6 +145,11 @@ impl Simulation {
         {
             self.report_violation("again", message);
         }
+        if self.checks_idempotence
+            && let Err(message) = self.rest_check.check(snapshot, &plan)
+        {
+            self.report_violation("rest", message);
+        }
         if let Some(snapshots) = &mut self.snapshots
             && (self.keeps_empty_plan_snapshots || !plan.is_empty())
         {

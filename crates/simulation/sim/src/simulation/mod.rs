@@ -71,8 +71,9 @@ pub struct Simulation {
     /// Until when the Ostler process is frozen, as by `SIGSTOP`.
     pub(crate) paused_until: Timestamp,
     pub(crate) checks: Vec<Box<dyn Check>>,
-    /// Whether to run [`check::check_idempotence`] on each plan.
+    /// Whether to run [`check::check_idempotence`] and the `rest_check` on the plans.
     pub(crate) checks_idempotence: bool,
+    pub(crate) rest_check: check::RestCheck,
     pub(crate) last_check: LastCheck,
     /// The first invariant violation, which ends the run.
     pub(crate) violation: Option<Violation>,
@@ -152,6 +153,7 @@ impl Simulation {
             paused_until: START,
             checks: check::all(),
             checks_idempotence: true,
+            rest_check: check::RestCheck::default(),
             last_check: LastCheck { at: START, changes: 0 },
             violation: None,
             forks: None,

@@ -58,8 +58,13 @@ fn kubernetes_clusters_settle_on_cheap_nodes() {
 }
 
 #[test]
-fn apps_do_not_notice_moves() {
+fn apps_stay_available_during_moves() {
     check("moves", 10);
+}
+
+#[test]
+fn one_thing_holds_up_only_itself() {
+    check("renewals", 5);
 }
 
 #[test]

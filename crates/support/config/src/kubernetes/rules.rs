@@ -44,10 +44,18 @@ settings! {
         utilization_threshold: Option<u32> [0..=100] = ("the workload's");
         /// How long a node must have been unneeded before it is removed.
         unneeded: Option<Millis> [0..=DAY] = ("the workload's");
+        /// The least time for which a node must have been unneeded, like Karpenter's `consolidateAfter`. The node waits
+        /// for the longer of this and Ostler's own wait, which is `empty` or `unneeded`. With this setting, the default
+        /// of `unneeded` is 5 minutes.
+        consolidate_after: Option<Millis> [0..=DAY] = ("none");
         /// Replace nodes with cheaper ones, in addition to removing unneeded nodes.
         consolidate: Option<bool> = ("the workload's");
     }
 }
+
+/// The default of `unneeded` in a pool with `consolidate_after`. Such a pool comes from a NodePool, and with the usual
+/// 15 minutes it would cost more than under Karpenter.
+const UNNEEDED_WITH_CONSOLIDATE_AFTER: Millis = Millis::secs(300);
 
 /// Validates the rules of all pools, and returns them for each offering. Pools with the default rules are omitted.
 pub(super) fn rules_by_offering(
@@ -59,11 +67,15 @@ pub(super) fn rules_by_offering(
     for (name, pool) in &settings.pools.0 {
         check_conflicts(settings, pool, &pools_cursor.key(name));
         let Rules { scale_down, max_age, drain_first, renewal_room, rollout_taints } = pool.rules.clone();
+        let has_shorter_default =
+            scale_down.consolidate_after.is_some() && settings.scale_down.unneeded.is_none();
         let rules = PoolRules {
             // `keep` disables scale-down for the pool.
             is_scale_down_disabled: scale_down.enabled == Some(false),
             utilization_threshold_percent: scale_down.utilization_threshold,
             unneeded: scale_down.unneeded,
+            unneeded_with_pods: has_shorter_default.then_some(UNNEEDED_WITH_CONSOLIDATE_AFTER),
+            consolidate_after: scale_down.consolidate_after,
             consolidate: scale_down.consolidate,
             max_age,
             drain_first,

@@ -7,10 +7,11 @@ pub(crate) const CONVERT_HINT: &str =
     "convert Karpenter's NodePools with `ostler init --from-karpenter`, and check the file that it prints";
 
 const DISRUPTION_HINT: &str =
-    "Karpenter's `disruption` is `scale_down`, with `unneeded`, `consolidate` and `budgets`";
+    "Karpenter's `disruption` is `scale_down`, with `consolidate_after`, `consolidate` and `budgets`";
 const CONSOLIDATION_POLICY_HINT: &str =
     "for Karpenter's `WhenEmpty`, set `scale_down: {consolidate: false, utilization_threshold: 0}`";
-const CONSOLIDATE_AFTER_HINT: &str = "Karpenter's `consolidateAfter` is `scale_down.unneeded`";
+const CONSOLIDATE_AFTER_HINT: &str =
+    "Karpenter's `consolidateAfter` is a pool's `scale_down.consolidate_after`";
 
 /// Each entry has a field of a NodePool, the sections of `ostler.yaml` in which its hint applies, and the hint. A
 /// section is identified by a setting that it accepts: `taints` and `scale_down` identify a Kubernetes pool,

@@ -315,7 +315,7 @@ fn set_scale_down(source: &mut Source<'_>, pool: &mut Value) -> Result<(), Inval
     let is_too_long =
         !is_static && consolidate_after.is_some_and(|consolidate_after| consolidate_after > DAY);
     if is_too_long {
-        source.note("`scale_down.unneeded` is at most a day, less than its `consolidateAfter`, so its nodes are never removed");
+        source.note("`scale_down.consolidate_after` is at most a day, less than its `consolidateAfter`, so its nodes are never removed");
     } else if !keeps_nonempty_nodes
         && consolidate_after.is_some()
         && node_pool::forbids(source.object, "Empty")
@@ -337,13 +337,7 @@ fn set_scale_down(source: &mut Source<'_>, pool: &mut Value) -> Result<(), Inval
     }
 
     if !is_static {
-        match consolidate_after.unwrap_or_default() {
-            0 => source.note(
-                "its `consolidateAfter` is Karpenter's default of 0s, so Ostler's own default applies, which evicts fewer pods. To \
-                 remove nodes at once, set `scale_down.unneeded: 0s`",
-            ),
-            seconds => pool["scale_down"]["unneeded"] = format_duration(seconds),
-        }
+        pool["scale_down"]["consolidate_after"] = format_duration(consolidate_after.unwrap_or_default());
     }
     if keeps_nonempty_nodes {
         pool["scale_down"]["utilization_threshold"] = 0.into();

@@ -163,7 +163,7 @@ fn each_node_pool_keeps_its_settings() {
                 - {key: kubernetes.io/arch, operator: In, values: [amd64]}
                 - {key: karpenter.k8s.aws/instance-generation, operator: Gt, values: ["4"]}
                 - {key: karpenter.sh/capacity-type, operator: In, values: [reserved, spot, on-demand]}
-                scale_down: {unneeded: "1min"}
+                scale_down: {consolidate_after: "1min"}
                 startup_taints: ["cni:NoExecute"]
                 taints: ["dedicated=x:NoSchedule"]
                 template:

@@ -47,6 +47,10 @@ pub(super) struct Candidate {
     pub(super) blocking_pending_pod: Option<KeepReason>,
     /// Whether a drain that is in progress, or begins in this plan, moves pods to the machine.
     pub(super) receives_evicted_pods: bool,
+    /// Whether the machine was chosen for removal or replacement before the cluster last changed, and its unneeded timer
+    /// still has time on it. Such machines are examined first, so a choice stays for as long as it is possible.
+    /// Otherwise similar nodes would take turns at being the unneeded one, and no timer would ever run out.
+    pub(super) is_waiting: bool,
     /// Whether the machine's replacement has been launched, and the budgets are reserved for its drain.
     pub(super) holds_turn: bool,
     /// What the machine's pods would cost on the cheapest new nodes, in thousandths of a percent of its price. For
@@ -69,6 +73,11 @@ impl Candidate {
         self.forced_removal.is_none()
             && !self.is_costlier_than_spares
             && self.verdict != Verdict::Unneeded(KeepReason::AwaitsReplacement)
+    }
+
+    /// Whether the machine must be removed, but waits because its last drain has failed.
+    pub(super) fn awaits_another_drain(&self) -> bool {
+        self.forced_removal.is_some() && self.verdict == Verdict::KeptByRule(KeepReason::DrainFailed)
     }
 
     /// The report for a machine that must be removed, but whose drain a pod blocks. `None` for any other machine, and
@@ -95,10 +104,10 @@ pub(super) struct RemovalOrder<'a> {
     has_blocking_pod: bool,
     /// The priority of the machine's pool.
     priority: Option<i32>,
-    /// The [ranked efficiency](Candidates::ranked_efficiency). The machine that wastes the largest share comes first.
+    /// False for a machine that [is waiting](Candidate::is_waiting), and for an empty one unless it is prepaid.
+    is_new_candidate: bool,
+    /// The machine that wastes the largest share of its price comes first.
     efficiency: u64,
-    /// The start of the unneeded timer. `None`, which sorts first, if it was not running before this plan.
-    unneeded_since: Option<Timestamp>,
     /// Which soft constraints of its pods the node meets. `None` if the machine has no node.
     preference_loss: Option<PreferenceLoss>,
     name: &'a str,
@@ -113,6 +122,8 @@ pub(super) struct EmptyingRank {
     /// False if the machine's spot market (one instance type in one zone) has more than its share of the pool. As
     /// nothing is evicted, even a well-used node is then emptied early.
     is_within_market_share: bool,
+    /// False for a machine that [is waiting](Candidate::is_waiting).
+    is_new_candidate: bool,
     efficiency: u64,
 }
 
@@ -156,6 +167,7 @@ impl<'a> Candidates<'a> {
         let overspend = target_price::update_overspend(sim, templates, &pod_costs, &groups);
         let rules = RuleContext::new(sim, keep::machines_awaiting_pods(sim, &decision.placed));
         let mut blocking_pending_pods = keep::blocking_pending_pods(sim, &decision.placed);
+        let last_change = sim.input.cluster.pods.iter().map(|pod| pod.created_at).max().unwrap_or_default();
 
         let mut machines = Vec::with_capacity(sim.input.machines.len());
         for machine in sim.input.machine_indices() {
@@ -176,6 +188,7 @@ impl<'a> Candidates<'a> {
                 temporary_blocker,
                 blocking_pending_pod: blocking_pending_pods.remove(&machine),
                 receives_evicted_pods: scale_up.drain_receivers.contains(&machine),
+                is_waiting: is_waiting(sim, machine, last_change),
                 holds_turn: false,
                 efficiency: efficiency(sim, &pod_costs, machine),
                 is_costlier_than_spares: scale_up.costlier_than_spares.contains(&machine),
@@ -204,14 +217,18 @@ impl<'a> Candidates<'a> {
         let machine_info = sim.machine(machine);
         let node = sim.input.node(machine);
         let unneeded_since = machine_info.unneeded_since.filter(|&since| since < sim.input.now);
+        let Candidate { is_waiting, efficiency, .. } = self.machines[machine];
+        // Removing an empty machine takes no room from the others. But a prepaid one should take their pods instead.
+        let is_empty_and_costly =
+            !sim.has_movable_pods(machine) && u128::from(efficiency) < utilization::HUNDRED_PERCENT;
 
         RemovalOrder {
             lacks_replacement: !machine_info.is_being_replaced(),
             has_blocking_pod: self.machines[machine].temporary_blocker.is_some()
                 && !unneeded_since.is_some_and(|since| blockers_only_interrupt_wait(sim, machine, since)),
             priority: sim.input.machine_priority(machine),
-            efficiency: self.ranked_efficiency(sim, machine),
-            unneeded_since,
+            is_new_candidate: !is_waiting && !is_empty_and_costly,
+            efficiency,
             preference_loss: node.map(|node| sim.cluster.preference_loss(sim.movable_specs(machine), node)),
             name: &machine_info.name,
         }
@@ -223,16 +240,9 @@ impl<'a> Candidates<'a> {
         EmptyingRank {
             priority: sim.input.machine_priority(machine),
             is_within_market_share: !is_above_market_share,
-            efficiency: self.ranked_efficiency(sim, machine),
+            is_new_candidate: !self.machines[machine].is_waiting,
+            efficiency: self.machines[machine].efficiency,
         }
-    }
-
-    /// The machine's efficiency, halved if its unneeded timer is already running. Otherwise similar nodes would take
-    /// turns at being the unneeded one, and no node's timer would ever run out.
-    fn ranked_efficiency(&self, sim: &Simulation<'_>, machine: MachineIx) -> u64 {
-        let efficiency = self.machines[machine].efficiency;
-        let is_waiting = sim.machine(machine).unneeded_since.is_some_and(|since| since < sim.input.now);
-        if is_waiting && sim.input.tuning.prefers_waiting_nodes { efficiency / 2 } else { efficiency }
     }
 
     /// The machines in the order in which they should become empty, starting with those that are about to be removed.
@@ -322,6 +332,15 @@ impl<'a> Candidates<'a> {
             quote_input.write_quote(input, decision);
         }
     }
+}
+
+/// Computes [`Candidate::is_waiting`]. `last_change` is when the newest pod of the cluster was created.
+///
+/// The choice of machines depends on the order in which they are tried, so a choice that changed the order could undo
+/// itself in the next plan. A machine therefore moves to the front only once a pod has been created since it was chosen.
+/// Until then, each plan keeps the same order, and repeats the choice.
+fn is_waiting(sim: &Simulation<'_>, machine: MachineIx, last_change: Timestamp) -> bool {
+    sim.machine(machine).unneeded_since.is_some_and(|since| since < last_change.min(sim.input.now))
 }
 
 /// Computes [`Candidate::efficiency`]. If the machine's price or the cost of a pod is unknown, returns its utilization.

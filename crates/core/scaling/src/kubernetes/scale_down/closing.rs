@@ -82,6 +82,8 @@ pub(super) fn closed_machines(
         }
     }
 
+    rank_overpriced_machines(sim, candidates, &mut closed);
+
     // Rule 4: keep the spare nodes empty.
     for (machine, reason) in rank_spare_machines(sim, candidates) {
         // A node that is already closed for its headroom keeps the rank with which the drains were simulated.
@@ -231,6 +233,36 @@ fn rank_spare_machines(sim: &Simulation<'_>, candidates: &Candidates<'_>) -> Vec
     spares.into_iter().map(|machine| (machine, CloseReason::Spare { rank: rank(machine) })).collect()
 }
 
+/// Gives a second taint to all overpriced machines but the fullest of each pool that does not consolidate. With equal
+/// taints, the scheduler would spread new pods over all of them, and none would become empty. In other pools, the
+/// simulated drains decide which machines stay open.
+fn rank_overpriced_machines(
+    sim: &Simulation<'_>,
+    candidates: &Candidates<'_>,
+    closed: &mut BTreeMap<MachineIx, CloseReason>,
+) {
+    // The second rank belongs to the spare nodes, if there are any.
+    if !sim.input.auto_headroom.is_empty() {
+        return;
+    }
+
+    let mut machines_by_pool: BTreeMap<_, Vec<MachineIx>> = BTreeMap::new();
+    for (&machine, reason) in closed.iter() {
+        if matches!(reason, CloseReason::Overpriced { .. })
+            && !sim.input.may_consolidate(machine)
+            && let Some(offering) = sim.machine(machine).offering
+        {
+            machines_by_pool.entry(&sim.input.offerings[offering].pool.name).or_default().push(machine);
+        }
+    }
+    for mut machines in machines_by_pool.into_values() {
+        machines
+            .sort_by_key(|&machine| (candidates.machines[machine].efficiency, &sim.machine(machine).name));
+        machines.pop();
+        closed.extend(machines.into_iter().map(|machine| (machine, CloseReason::Emptying { rank: 2 })));
+    }
+}
+
 /// Why a running machine is closed so that it can be removed later. `None` if it has no such reason.
 fn reason_to_close_for_removal(
     sim: &Simulation<'_>,
@@ -246,11 +278,12 @@ fn reason_to_close_for_removal(
     let is_blocked = matches!(keep_reason, KeepReason::UnevictablePod { .. });
 
     // A keep rule protects a machine outright, for example because of an annotation. Most rules also end a replacement
-    // in progress. A protected machine stays open, unless only a pod blocks its drain, or its replacement continues.
+    // in progress. A protected machine stays open, unless only a pod blocks its drain, its replacement continues,
+    // or its renewal is tried again after a failed drain.
     let is_kept_by_rule = matches!(candidate.verdict, Verdict::KeptByRule(_));
     let ends_replacement = is_kept_by_rule && !keep_reason.only_delays_a_replacement();
     let is_being_replaced = sim.machine(machine).is_being_replaced() && !ends_replacement;
-    if is_kept_by_rule && !is_blocked && !is_being_replaced {
+    if is_kept_by_rule && !is_blocked && !is_being_replaced && !candidate.awaits_another_drain() {
         return None;
     }
 
@@ -283,7 +316,9 @@ fn reason_to_close_for_removal(
     // Drains are simulated with all unneeded nodes closed, so during a drain these are closed before their wait ends.
     let is_unneeded = matches!(candidate.verdict, Verdict::Unneeded(_));
     let has_waited = candidate.removal_wait.is_some_and(|removal_wait| removal_wait.ends_at <= input.now);
-    (has_waited || (is_unneeded && pods_are_moving)).then_some(CloseReason::Unneeded)
+    // Without consolidation, a single new pod ends the wait of an empty node, so that node is closed at once.
+    let must_stay_empty = !input.may_consolidate(machine) && !sim.has_movable_pods(machine);
+    (has_waited || (is_unneeded && (pods_are_moving || must_stay_empty))).then_some(CloseReason::Unneeded)
 }
 
 /// Whether a PodDisruptionBudget blocks the machine's drain, and none of its pods has another eviction blocker.
@@ -293,8 +328,8 @@ fn is_blocked_only_by_pdb(sim: &Simulation<'_>, candidates: &Candidates<'_>, mac
         && sim.movable_pods(machine).all(|pod| pod.blocker.is_none())
 }
 
-/// The nodes of each zone that should become empty first. Only nodes that Ostler may consolidate, and that run a [mix]
-/// (many small pods that can use the same machine types), are considered. Nothing is closed for a mix that runs on
+/// The nodes of each zone that should become empty first. Only nodes that run a [mix] (many small pods that can use the
+/// same machine types) are considered. Nothing is closed for a mix that runs on
 /// fewer than [`NODES_MIN`] nodes, or if `policy.close` is off.
 fn emptiest_per_zone(
     sim: &mut Simulation<'_>,
@@ -311,7 +346,7 @@ fn emptiest_per_zone(
     // `peak_sizes`, the machine types that suit it. If a node's pods have several, `max` just picks one consistently.
     let mut zones_by_mix: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
     for machine in input.machine_indices() {
-        if !input.may_consolidate(machine) || !may_close_to_steer(candidates, selected, machine) {
+        if !may_close_to_steer(candidates, selected, machine) {
             continue;
         }
         let Some(node) = input.node(machine) else { continue };

@@ -50,8 +50,9 @@ pub(super) enum Accepts {
     /// replaced.
     ReplacedPods,
     /// Only pods that [finish soon or must move regardless of cost](MovingPod::allows_short_lived_node). Any other pod
-    /// would have to move again, because the node is likely to be removed soon. There are two such kinds of node:
+    /// would have to move again, because the node is likely to be removed soon. There are three such kinds of node:
     ///
+    /// - One that must be replaced, such as an outdated one, unless the user protects it.
     /// - One that wastes money, and is kept only by a few unevictable pods.
     /// - One that runs only recently created Jobs.
     ShortLivedOrForcedPods,
@@ -140,6 +141,7 @@ impl Destinations {
 
             // Pods do not move to a machine that is starting or being replaced, unless it is a replacement itself.
             let is_being_replaced = machine_info.is_being_replaced()
+                || candidate.awaits_another_drain()
                 || candidate.verdict == Verdict::Unneeded(KeepReason::AwaitsReplacement);
             let is_eligible =
                 machine_info.is_replacement() || !(machine_info.stage.is_starting() || is_being_replaced);
@@ -151,7 +153,8 @@ impl Destinations {
             let is_removable = !matches!(candidate.verdict, Verdict::KeptByRule(_));
             accepts[node.0 as usize] = if machine_info.is_replacement() {
                 Accepts::ReplacedPods
-            } else if candidate.is_costlier_than_spares
+            } else if (machine_info.must_be_replaced() && machine_info.keep_reason.is_none())
+                || candidate.is_costlier_than_spares
                 || (is_removable && is_kept_only_by_young_jobs(sim, machine))
             {
                 // A machine is costlier than spares if only unevictable pods keep it, and it wastes more money than

@@ -12,15 +12,16 @@ use crate::kubernetes::simulation::Simulation;
 use crate::kubernetes::types::{Decision, PlannedNode};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::{RemovalCause, SpecIx, Timestamp};
+use ostler_model::{Millis, RemovalCause, SpecIx, Timestamp};
 
 /// The activity in one group of pools.
 #[derive(Clone, Default)]
 pub(super) struct PoolGroup {
     /// Whether a drain has been requested or cancelled, and the cluster does not show that yet.
     pub(super) has_drain_in_transition: bool,
-    /// Whether a machine is starting for pods with a topology spread constraint, which can change where they all fit.
-    awaits_topology_domain: bool,
+    /// The specs with a topology spread constraint for whose pods a machine is starting. That machine can change where
+    /// the pods with the same constraint fit.
+    awaiting_topology_domain: BTreeSet<SpecIx>,
     /// Whether a node is starting for headroom (room that is kept free for future pods) while Ostler may not taint
     /// nodes. The empty node would attract the pods of a drain.
     awaits_untainted_spare: bool,
@@ -33,23 +34,6 @@ pub(super) struct PoolGroup {
     pub(super) awaits_replacement_launch: bool,
     /// When the youngest movable pod was created, not counting pods that run to completion.
     newest_pod_at: Timestamp,
-}
-
-impl PoolGroup {
-    /// Whether a removal for this cause should wait, because the nodes and pods that justify it are about to change.
-    /// Only removals that save money wait. An idle node moves no pods, so it waits only for a drain in transition.
-    pub(super) const fn is_about_to_change(&self, cause: RemovalCause) -> bool {
-        match cause {
-            RemovalCause::Underused | RemovalCause::Consolidated => {
-                self.has_drain_in_transition
-                    || self.awaits_topology_domain
-                    || self.awaits_untainted_spare
-                    || self.has_scheduler_backlog
-            }
-            RemovalCause::Idle => self.has_drain_in_transition,
-            _ => false,
-        }
-    }
 }
 
 /// All pool groups, and the group of each offering and pod spec.
@@ -95,17 +79,48 @@ impl PoolGroups {
         &self.groups[self.group_id(sim, machine)]
     }
 
+    /// For how long no replica has been created in the machine's group.
+    pub(super) fn time_without_new_pods(&self, sim: &Simulation<'_>, machine: MachineIx) -> Millis {
+        sim.input.now.since(self.group_of(sim, machine).newest_pod_at)
+    }
+
     /// Whether a replica was created in the machine's group within the machine's `unneeded` time.
     pub(super) fn has_new_pods(&self, sim: &Simulation<'_>, machine: MachineIx) -> bool {
-        let since_newest_pod = sim.input.now.since(self.group_of(sim, machine).newest_pod_at);
-        since_newest_pod < sim.input.unneeded_time_with_pods(machine)
+        // A pool with `consolidate_after` has a shorter default wait, but a lull of that length is still only a lull.
+        let pool_unneeded = sim.input.pool_rules(machine).and_then(|rules| rules.unneeded);
+        self.time_without_new_pods(sim, machine) < pool_unneeded.unwrap_or(sim.input.policy.unneeded)
     }
 
     /// Whether no replica was created in the machine's group for both `cost.lifetime` (the time for which a node is
     /// expected to be in use) and the `unneeded` time. Free room is then unlikely to be used.
     pub(super) fn has_steady_load(&self, sim: &Simulation<'_>, machine: MachineIx) -> bool {
-        let since_newest_pod = sim.input.now.since(self.group_of(sim, machine).newest_pod_at);
-        since_newest_pod >= sim.input.policy.cost.lifetime && !self.has_new_pods(sim, machine)
+        self.time_without_new_pods(sim, machine) >= sim.input.policy.cost.lifetime
+            && !self.has_new_pods(sim, machine)
+    }
+
+    /// Whether the machine's removal for this cause should wait, because the nodes and pods that justify it are about to
+    /// change. Only removals that save money wait. An idle node moves no pods, so it waits only for a drain in
+    /// transition.
+    pub(super) fn is_about_to_change(
+        &self,
+        sim: &Simulation<'_>,
+        machine: MachineIx,
+        cause: RemovalCause,
+    ) -> bool {
+        let group = self.group_of(sim, machine);
+        match cause {
+            RemovalCause::Underused | RemovalCause::Consolidated => {
+                group.has_drain_in_transition
+                    || group.awaits_untainted_spare
+                    || group.has_scheduler_backlog
+                    || group
+                        .awaiting_topology_domain
+                        .iter()
+                        .any(|&pending| spreads_with(sim, machine, pending))
+            }
+            RemovalCause::Idle => group.has_drain_in_transition,
+            _ => false,
+        }
     }
 
     /// The union-find element of a spec.
@@ -229,10 +244,10 @@ impl PoolGroups {
                         queued_pods += 1;
                     }
                 }
-                _ => {
-                    self.groups[id].awaits_topology_domain |=
-                        sim.cluster.spec(pod.spec).is_some_and(|spec| !spec.spread.is_empty());
+                _ if sim.cluster.spec(pod.spec).is_some_and(|spec| !spec.spread.is_empty()) => {
+                    self.groups[id].awaiting_topology_domain.insert(pod.spec);
                 }
+                _ => {}
             }
         }
 
@@ -241,4 +256,14 @@ impl PoolGroups {
             group.has_scheduler_backlog = queued_pods > input.machines.len();
         }
     }
+}
+
+/// Whether a topology spread constraint of the `pending` spec counts one of the machine's pods.
+fn spreads_with(sim: &Simulation<'_>, machine: MachineIx, pending: SpecIx) -> bool {
+    let Some(pending) = sim.cluster.spec(pending) else { return false };
+    let selectors = || pending.spread.iter().filter_map(|constraint| constraint.selector.as_ref());
+    let mut specs = sim.movable_specs(machine).filter_map(|spec| sim.cluster.spec(spec));
+    specs.any(|spec| {
+        spec.namespace == pending.namespace && selectors().any(|selector| selector.matches(&spec.labels))
+    })
 }

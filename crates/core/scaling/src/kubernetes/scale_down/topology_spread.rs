@@ -99,8 +99,8 @@ pub(super) fn find_renewals_that_keep_domains(sim: &mut Simulation<'_>, template
     }
 }
 
-/// Whether a pool offers nodes for the spec in the same domains as `node`, for all of the spec's hard constraints. As
-/// in scale-up, an offering that was just refused does not count. One at its maximum does, because other renewals may
+/// Whether a pool offers nodes for the spec in the same domains as `node`, for all of the spec's hard constraints. An
+/// offering that the provider refuses does not count. One at its maximum does, because other renewals may
 /// be using the room for a moment.
 fn are_domains_offered(
     sim: &mut Simulation<'_>,
@@ -115,8 +115,7 @@ fn are_domains_offered(
     let fitting = templates.fitting_offerings(sim, spec);
     fitting.iter().any(|offering: OfferingIx| {
         let offering = &sim.input.offerings[offering];
-        let is_offered = offering.max > 0
-            && !(offering.removed_from_config || offering.unavailable || offering.recently_failed);
+        let is_offered = offering.max > 0 && !offering.removed_from_config && !offering.is_refused;
         is_offered && keys.clone().all(|key| offering.template.labels.get(key) == node.labels.get(key))
     })
 }

@@ -11,11 +11,15 @@ use crate::kubernetes::simulation::Simulation;
 use crate::kubernetes::types::{KeepReason, RemovalWait};
 use ostler_model::{Millis, Price, RemovalCause, Timestamp};
 
+/// The [`extended_wait`], in percent of the `unneeded` time, of a machine whose pods cost as much as its removal saves.
+const WAIT_PERCENT_AT_EQUAL_COST: u64 = 400;
+
 /// Computes since when a machine has been unneeded, and until when it must wait. `per_hour` is what removing or
 /// replacing the machine would save.
 ///
 /// A NotReady node waits for the setting `unready`. Any other waits for the setting `unneeded`, or for its
-/// [`extended_wait`] if that is longer, unless a recent drain of the same apps has already waited.
+/// [`extended_wait`] if that is longer, unless a recent drain of the same apps has already waited. The wait never ends
+/// before the [`earliest_removal`].
 pub(super) fn removal_wait(
     sim: &Simulation<'_>,
     candidates: &Candidates<'_>,
@@ -46,7 +50,16 @@ pub(super) fn removal_wait(
     {
         until = until.min(moved_at);
     }
-    RemovalWait { unneeded_since: since, ends_at: until, hourly_saving: per_hour }
+    let ends_at = until.max(earliest_removal(sim, machine));
+    RemovalWait { unneeded_since: since, ends_at, hourly_saving: per_hour }
+}
+
+/// When the machine will have been unneeded for its pool's `consolidate_after`. Nothing shortens or lengthens that time.
+pub(super) fn earliest_removal(sim: &Simulation<'_>, machine: MachineIx) -> Timestamp {
+    let Some(least_wait) = sim.input.pool_rules(machine).and_then(|rules| rules.consolidate_after) else {
+        return Timestamp::default();
+    };
+    sim.machine(machine).unneeded_since.unwrap_or(sim.input.now) + least_wait
 }
 
 /// When a machine with pods will have been unneeded for the configured `unneeded` time, without any extension.
@@ -57,8 +70,8 @@ pub(super) fn end_of_unneeded_time(sim: &Simulation<'_>, machine: MachineIx) -> 
 /// How long a machine waits while pods are being created and deleted, or zero if the usual wait applies.
 ///
 /// Under a changing load, a machine often becomes empty or needed without any eviction. So the more pods a change would
-/// move for its saving, the longer it waits. If the pods cost 40 % of the saving and `wait_factor_max` is 5, the wait
-/// is twice the `unneeded` time.
+/// move for its saving, the longer it waits. If the pods cost half of the saving, the wait is twice the `unneeded` time. It
+/// is at most `wait_factor_max` times that.
 fn extended_wait(
     sim: &Simulation<'_>,
     candidates: &Candidates<'_>,
@@ -77,10 +90,10 @@ fn extended_wait(
         return Millis(0);
     }
 
-    // The pods' cost is what they would cost on the cheapest new nodes. It counts for at most 100 % of the saving.
-    let cost_of_pods = candidates.pod_costs.total_on_machine(sim, machine).unwrap_or(0).min(saving.0);
-    let percent = cost_of_pods.saturating_mul(100) / saving.0.max(1);
-    Millis(unneeded_time.0.saturating_mul(input.tuning.wait_factor_max * percent) / 100)
+    // The pods' cost is what they would cost on the cheapest new nodes.
+    let cost_of_pods = candidates.pod_costs.total_on_machine(sim, machine).unwrap_or(0);
+    let percent = cost_of_pods.saturating_mul(WAIT_PERCENT_AT_EQUAL_COST) / saving.0.max(1);
+    Millis(unneeded_time.0.saturating_mul(percent.min(input.tuning.wait_factor_max * 100)) / 100)
 }
 
 /// Why a machine whose pods all fit elsewhere cannot be drained yet. The caller checks the budgets afterwards.
@@ -142,6 +155,6 @@ pub(super) fn reason_to_delay_drain(
 
     // This removal was simulated on top of the moves from replaced machines, which have not begun yet.
     let depends_on_replacement = group.has_starting_replacement && !moves.is_empty();
-    (depends_on_replacement || group.is_about_to_change(cause))
+    (depends_on_replacement || candidates.groups.is_about_to_change(sim, machine, cause))
         .then_some(KeepReason::AwaitsOtherNodes { cause })
 }

@@ -107,6 +107,7 @@ impl World {
             .into(),
             unavailable: words.has("closed") || words.has("gone"),
             recently_failed: words.has("doubtful"),
+            is_refused: false,
             is_too_small: false,
             removed_from_config: words.has("gone"),
         });

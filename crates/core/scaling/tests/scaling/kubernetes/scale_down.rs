@@ -378,7 +378,7 @@ fn outdated_machines_are_replaced_before_they_go() {
         &expect![[r#"
             replace n1 by small x1
             keep n1: replacement_coming, unneeded
-            keep n2: no_place pod b-00004,why taken_by_others
+            keep n2: no_place pod b-00003,why short_lived
         "#]],
     );
 }

@@ -149,6 +149,9 @@ fn add_rules(section: &mut Json, rules: &PoolRules, left_out: &mut LeftOut) {
         is_scale_down_disabled: keep,
         utilization_threshold_percent,
         unneeded,
+        // This follows from `consolidate_after`.
+        unneeded_with_pods: _,
+        consolidate_after,
         consolidate,
         max_age,
         drain_first,
@@ -161,6 +164,7 @@ fn add_rules(section: &mut Json, rules: &PoolRules, left_out: &mut LeftOut) {
         "enabled": enabled,
         "utilization_threshold": utilization_threshold_percent,
         "unneeded": unneeded.map(format_duration),
+        "consolidate_after": consolidate_after.map(format_duration),
         "consolidate": consolidate,
     }));
     section["rollout_taints"] = json!(rollout_taints);

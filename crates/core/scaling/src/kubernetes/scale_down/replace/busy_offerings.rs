@@ -1,6 +1,6 @@
-//! Tracks the offerings (kinds of machine that a pool can launch) in which nodes are starting or pods are moving. Both
-//! change which replacement is best, so a machine is not replaced while its own offering, or one that its pods could
-//! use, is busy.
+//! Tracks the offerings (kinds of machine that a pool can launch) in which other replacements are starting or pods are
+//! moving. Both change which replacement is best, so a machine is not replaced while its own offering, or one that its
+//! pods could use, is busy. A launch for pending pods delays nothing, because a large cluster may always have one.
 
 use super::ReplacementSearch;
 use crate::fleet::{MachineIx, Stage};
@@ -15,7 +15,7 @@ use ostler_model::{ChangeIx, OfferingIx, RemovalCause, SpecIx};
 /// The offerings whose activity delays replacements.
 #[derive(Default)]
 pub(in crate::kubernetes::scale_down) struct BusyOfferings {
-    /// Offerings with a node that is being launched, begins its drain, or could run a pending pod.
+    /// Offerings with a node that is starting as a replacement, or that begins its drain.
     pub(super) changing: BTreeSet<OfferingIx>,
     /// Offerings with a node whose drain is moving pods, or with a replacement node that still waits for pods.
     moving_pods: BTreeSet<OfferingIx>,
@@ -38,7 +38,6 @@ impl BusyOfferings {
             .collect();
 
         let mut busy = Self::default();
-        busy.changing.extend(sim.new_machines.iter().map(|new_machine| new_machine.offering));
         for machine in sim.input.machine_indices() {
             let machine_info = sim.machine(machine);
             let candidate = &candidates.machines[machine];
@@ -48,7 +47,7 @@ impl BusyOfferings {
                 candidate.verdict == Verdict::Drain || machine_info.stage == Stage::DrainRequested;
             let receives_evicted_pods =
                 machine_info.launched_by.is_some_and(|change| unfinished_replacements.contains(&change));
-            if machine_info.stage.is_starting() || begins_drain || candidate.blocking_pending_pod.is_some() {
+            if (machine_info.is_replacement() && machine_info.stage.is_starting()) || begins_drain {
                 busy.changing.insert(offering);
             } else if receives_evicted_pods || (machine_info.stage.is_draining() && may_move_pods(machine)) {
                 busy.moving_pods.insert(offering);

@@ -33,8 +33,9 @@ use crate::fleet::{MachineIx, Stage};
 use crate::kubernetes::scale_up::ScaleUpResult;
 use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
 use crate::kubernetes::scheduler::predict::score::{self, ScoreFn};
-use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::simulation::{Simulation, launch_limits};
 use crate::kubernetes::types::{KeepReason, UnplacedPods};
+use crate::limits::LaunchLimits;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -131,7 +132,7 @@ impl ReplacementSearch<'_, '_> {
 
     /// Returns the proposal that begins the replacement. With `drain_first`, that is the drain of the old machine.
     /// Otherwise it is the launch of the new ones, which are counted against the limits and make their offerings busy.
-    fn commit(&mut self, replacement: Replacement) -> Proposal {
+    fn commit(&mut self, mut replacement: Replacement) -> Proposal {
         // Nothing is launched yet. The evicted pods will be pending, so scale-up launches machines in a later plan.
         if replacement.options.drain_first {
             let machine = replacement.change.remove[0];
@@ -139,6 +140,7 @@ impl ReplacementSearch<'_, '_> {
             return Proposal::MakeRoom { removal: Removal { machine, cause }, moves: Vec::new() };
         }
 
+        self.make_up_for_taken_machines(&mut replacement);
         let quote_input = self.finder.quote_input(self.sim, &replacement).map(Box::new);
 
         // The searches in other pool groups share the cluster-wide limits.
@@ -163,6 +165,10 @@ impl ReplacementSearch<'_, '_> {
             return Some(blocker.clone());
         }
 
+        if candidate.forced_removal.is_none() && candidate.blocking_pending_pod.is_some() {
+            return candidate.blocking_pending_pod.clone();
+        }
+
         // Some reasons, such as the cooldown after a scale-up, delay all replacements in the cluster.
         if let Some(global_delay) = &self.candidates.global_delay {
             return Some(global_delay.clone());
@@ -172,10 +178,10 @@ impl ReplacementSearch<'_, '_> {
             return Some(reason);
         }
 
-        // Nodes that are starting or draining change which replacement is best.
+        // Other replacements and drains change which replacement is best.
         let group = self.candidates.groups.group_of(self.sim, machine);
         if group.awaits_replacement_launch
-            || group.is_about_to_change(cause)
+            || self.candidates.groups.is_about_to_change(self.sim, machine, cause)
             || (group.has_drain_in_transition && cause != RemovalCause::Broken)
             || self.depends_on_busy_offering(machine, cause)
             || self.awaits_evicted_pods(machine)
@@ -250,7 +256,8 @@ impl ReplacementSearch<'_, '_> {
 
     /// Whether the machine may be drained before its replacement is launched. All of these must hold:
     ///
-    /// - Its pool has `drain_first`, and the limits allow exactly the machines that exist.
+    /// - Its pool has `drain_first`, and the limits allow exactly the machines that exist. None of those is starting,
+    ///   because that one may have to take the pods of the last drain, and the provider may yet refuse it.
     /// - No machine is terminating, and none in the same pool group is draining.
     /// - No pod blocks the drain, and all pods can be evicted at once, because they stay pending until the launch.
     fn may_drain_first(&self, machine: MachineIx) -> bool {
@@ -258,7 +265,7 @@ impl ReplacementSearch<'_, '_> {
         // If a maximum or a limit on resources or prices is exceeded, removing the machine would not make room for a
         // new one.
         let is_exactly_at_limit = |offering: OfferingIx| {
-            sim.limits.remaining(offering) == 0
+            limits_without_launches(sim).remaining(offering) == 0
                 && sim.limits.exceeded_maximum(offering).is_none()
                 && !sim.limits.exceeds_weighted_limit(offering)
         };
@@ -283,6 +290,17 @@ impl ReplacementSearch<'_, '_> {
         others
             .any(|other| self.sim.machine(other).stage.is_draining() && group_id(other) == group_id(machine))
     }
+}
+
+/// What the limits would leave if no machine were starting, or launched by this plan.
+fn limits_without_launches(sim: &Simulation<'_>) -> LaunchLimits {
+    let mut limits = launch_limits(sim.input, &sim.pools);
+    for machine in sim.input.machines.iter().filter(|machine| machine.stage.is_starting()) {
+        if let Some(offering) = machine.offering {
+            limits.release(offering, 1);
+        }
+    }
+    limits
 }
 
 /// Whether the machine runs several pods of one controller, and no other node runs any.

@@ -53,7 +53,8 @@ impl ReplacementSearch<'_, '_> {
         chosen
     }
 
-    /// Why nothing is launched for an old machine now. `is_changing` is the result of [`Self::is_changing`].
+    /// Why nothing is launched for an old machine now. `is_changing` says whether its replacement
+    /// [is changing](Self::is_changing), or another one has its step in this plan.
     fn reason_to_delay_step(&self, machine: MachineIx, is_changing: bool) -> Option<KeepReason> {
         let cause = RemovalCause::Consolidated;
         let group = self.candidates.groups.group_of(self.sim, machine);
@@ -78,7 +79,7 @@ impl ReplacementSearch<'_, '_> {
         })
     }
 
-    /// The further machines that all of the `old` ones need. `None` if there are none, or if abandoning the
+    /// The further machines that all of the `old` ones need. `None` if they need none, or if abandoning the
     /// replacement, and removing its unused new machines, would save more.
     fn worthwhile_target(&mut self, change: ChangeIx, old: Vec<MachineIx>) -> Option<Replacement> {
         // Tight packing may find room for all pods where the scheduler does not. In that case, start with no new

@@ -3,7 +3,8 @@
 //! Usually it must save the percentage in the setting `min_saving`. But a machine may waste a little for a long time.
 //! Its [overspend](crate::kubernetes::overspend) is what it has cost so far beyond the best new nodes for its pods.
 //! Once that has reached its *move cost*, the cost of moving the pods, the machine has *overspent*, and a saving of
-//! [`SMALL_SAVING_PERCENT`] can be enough.
+//! [`SMALL_SAVING_PERCENT`] can be enough. Either way, new machines that cost more when full must
+//! [earn that loss](ReplacementSearch::lasting_saving) first.
 
 use super::ReplacementSearch;
 use crate::fleet::MachineIx;
@@ -11,11 +12,21 @@ use crate::kubernetes::mix::Load;
 use crate::kubernetes::tuning::SMALL_SAVING_PERCENT;
 use crate::kubernetes::types::Change;
 use alloc::vec::Vec;
-use ostler_model::{OfferingIx, Price};
+use ostler_model::{Millis, OfferingIx, Price};
 
 /// A machine whose overspend has reached this percentage of its move cost is replaced along with one that has reached
 /// all of it. Only together can they get large nodes.
 const NEARLY_OVERSPENT_PERCENT: u32 = 50;
+
+/// Free room is assumed to last for one night in each day, unless the load has already been unchanged for longer.
+const NIGHT: Millis = Millis::secs(8 * 3600);
+const DAY: Millis = Millis::secs(24 * 3600);
+
+/// What the pods of a change would cost on machines like its old ones and like its new ones, if those were full.
+struct FullCosts {
+    old: u128,
+    new: u128,
+}
 
 impl ReplacementSearch<'_, '_> {
     /// Whether the machine's overspend has reached at least [`NEARLY_OVERSPENT_PERCENT`] of its move cost.
@@ -94,6 +105,7 @@ impl ReplacementSearch<'_, '_> {
     pub(super) fn saves_enough(&self, change: &Change) -> bool {
         let percent = self.min_saving_percent(self.justifies_small_saving(&change.remove, change));
         change.is_worthwhile(self.sim, percent)
+            && self.lasting_saving(change).times(100) >= change.old_price(self.sim).times(percent.into())
             && !change.only_chases_spot_prices(self.sim, percent)
             && !change.concentrates_spot_nodes(self.sim)
     }
@@ -104,16 +116,33 @@ impl ReplacementSearch<'_, '_> {
         change.saving(self.sim) - Price(change.old_price(self.sim).0 / 100).times(percent.into())
     }
 
+    /// What the change saves per hour, after the new machines have earned what they lose when the load returns.
+    ///
+    /// Say that a large node for 4.00 is a quarter empty at night, and its pods fit on small ones for 3.20. If these
+    /// cost 5 % more when full, because each has its own DaemonSet pods, they lose 0.15 in every hour of the day.
+    /// Eight hours must earn that, so the saving of 0.80 counts as 0.35.
+    pub(super) fn lasting_saving(&self, change: &Change) -> Price {
+        let FullCosts { old, new } = self.costs_when_full(change);
+        let new_price = u128::from(self.sim.input.total_price(&change.add).0);
+        let loss = new_price * new.saturating_sub(old) / new.max(1);
+        let quiet_time = self.candidates.groups.time_without_new_pods(self.sim, change.remove[0]);
+        let loss_per_quiet_hour = loss * u128::from(DAY.0) / u128::from(quiet_time.clamp(NIGHT, DAY).0);
+        change.saving(self.sim) - Price(u64::try_from(loss_per_quiet_hour).unwrap_or(u64::MAX))
+    }
+
     /// Whether the change would save [`SMALL_SAVING_PERCENT`] even if both the old and the new machines were full. The
     /// saving then comes from the instance types, and not just from giving up free room.
     fn has_better_types(&self, change: &Change) -> bool {
+        let FullCosts { old, new } = self.costs_when_full(change);
+        new * 100 <= old * u128::from(100 - SMALL_SAVING_PERCENT)
+    }
+
+    fn costs_when_full(&self, change: &Change) -> FullCosts {
         let sim = &*self.sim;
         let specs = change.remove.iter().flat_map(|&machine| sim.movable_specs(machine));
         let load = Load::from_requests(specs.map(|spec| (sim.cluster.request(spec), 1)));
         let old: Vec<_> = change.old_offerings(sim).map(|offering| (offering, 1)).collect();
-
-        self.cost_when_full(&load, &change.add) * 100
-            <= self.cost_when_full(&load, &old) * u128::from(100 - SMALL_SAVING_PERCENT)
+        FullCosts { old: self.cost_when_full(&load, &old), new: self.cost_when_full(&load, &change.add) }
     }
 
     /// [`Load::cost_when_full`] for a list of offerings, each with a number of machines, taken as one large machine.

@@ -118,12 +118,23 @@ impl ReplacementSearch<'_, '_> {
         all: &[MachineIx],
         proposals: &mut Vec<Proposal>,
     ) -> Option<Replacement> {
+        // The machines that are waiting stay chosen while that is possible. Others can only join them.
+        let waiting: Vec<MachineIx> =
+            all.iter().copied().filter(|&machine| self.candidates.machines[machine].is_waiting).collect();
+        let kept =
+            self.cheaper_machines_for(&waiting, None).and_then(|kept| self.best_feasible([kept].into()));
+
         let mut replacements = self.estimate_replacements(wasteful, proposals);
 
         // Machines that have overspent are tried separately, because a set with other machines needs a larger saving.
         let overspent = self.select_overspent(all);
         if overspent != wasteful {
             replacements.extend(self.estimate_replacements(&overspent, proposals));
+        }
+
+        if let Some(kept) = kept {
+            replacements.retain(|other| waiting.iter().all(|machine| other.change.remove.contains(machine)));
+            replacements.push(kept);
         }
         self.best_feasible(replacements)
     }
@@ -208,7 +219,8 @@ impl ReplacementSearch<'_, '_> {
             if let Some(end) = shared_end
                 && overspent.contains(&machine)
             {
-                removal_wait.ends_at = removal_wait.ends_at.min(end);
+                removal_wait.ends_at =
+                    removal_wait.ends_at.min(end).max(waiting::earliest_removal(self.sim, machine));
             }
 
             let reason = if self.sim.input.now < removal_wait.ends_at {
@@ -266,27 +278,24 @@ impl ReplacementSearch<'_, '_> {
         // An exact fit with nodes of any size lasts only at a steady load, when no replica has been created for a
         // while.
         if old.iter().all(|&machine| self.candidates.groups.has_steady_load(self.sim, machine)) {
-            return NodeSizes::All;
+            NodeSizes::All
+        } else {
+            // What still runs after the load has fallen is the base load.
+            NodeSizes::Base
         }
-
-        // If most machines cost more than the best type would, use the large nodes that suit a lasting load (`Base`).
-        // Otherwise they merely have free room, so the load is falling. Then use smaller nodes, which can be removed
-        // one by one (`Peak`).
-        let overspending =
-            old.iter().filter(|&&machine| self.candidates.machines[machine].overspend.is_some());
-        if overspending.count() * 2 > old.len() { NodeSizes::Base } else { NodeSizes::Peak }
     }
 
-    /// The replacement that saves the most after each has been [made feasible](Self::make_feasible).
+    /// The replacement with the highest [lasting saving](Self::lasting_saving) after each has been
+    /// [made feasible](Self::make_feasible).
     fn best_feasible(&mut self, mut replacements: Vec<Replacement>) -> Option<Replacement> {
         replacements.sort_by_cached_key(|replacement| {
-            (Reverse(replacement.change.saving(self.sim)), replacement.change.remove.len())
+            (Reverse(self.lasting_saving(&replacement.change)), replacement.change.remove.len())
         });
 
         // Extra machines reduce a saving, so a later replacement can still beat an earlier one.
         let mut best: Option<Replacement> = None;
         for replacement in replacements.into_iter().take(FINALISTS_MAX) {
-            let saving_to_beat = best.as_ref().map(|best| best.change.saving(self.sim));
+            let saving_to_beat = best.as_ref().map(|best| self.lasting_saving(&best.change));
             if let Some(better) = self.make_feasible(replacement, saving_to_beat) {
                 best = Some(better);
             }
@@ -304,7 +313,7 @@ impl ReplacementSearch<'_, '_> {
         for _ in 0..=self.sim.input.tuning.added_machines_max {
             let change = &replacement.change;
             if !self.saves_enough(change)
-                || saving_to_beat.is_some_and(|best| change.saving(self.sim) <= best)
+                || saving_to_beat.is_some_and(|best| self.lasting_saving(change) <= best)
             {
                 return None;
             }

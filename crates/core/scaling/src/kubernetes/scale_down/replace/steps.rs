@@ -16,7 +16,10 @@ use crate::kubernetes::scheduler::predict::score;
 use crate::kubernetes::types::Change;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::OfferingIx;
+use ostler_model::{Millis, OfferingIx};
+
+/// For how long a machine that went to pending pods suggests that the next one will too.
+const RECENTLY_TAKEN: Millis = Millis::secs(300);
 
 /// A number of machines for each offering.
 type MachineCounts = BTreeMap<OfferingIx, u64>;
@@ -37,7 +40,8 @@ impl ReplacementSearch<'_, '_> {
         turns
     }
 
-    /// Like [`Self::first_step`], for a target that is known to be feasible as a whole. That is the fallback.
+    /// The [first step](Self::first_step) of a target that is known to be feasible as a whole. If no part of it suffices
+    /// for the drains of `turns`, returns the whole target.
     pub(super) fn first_step_or_all(&mut self, target: Replacement, turns: &[MachineIx]) -> Replacement {
         if turns.len() == target.change.remove.len() {
             return target;
@@ -65,21 +69,52 @@ impl ReplacementSearch<'_, '_> {
         Some(Replacement { change, options: target.options, is_from_search })
     }
 
+    /// Adds a machine to the step for each of the replacement's recent machines whose room pending pods have taken.
+    ///
+    /// While pods keep arriving, the scheduler gives them every new node, whatever it was launched for. So if the last
+    /// machine went to them, this step launches two, and if those do too, the next launches four. Scale-up counts on the
+    /// extra machines, and so launches fewer of its own.
+    pub(super) fn make_up_for_taken_machines(&self, step: &mut Replacement) {
+        let sim = &*self.sim;
+        let Some(change) = step.change.remove.iter().find_map(|&old| sim.machine(old).replaced_by) else {
+            return;
+        };
+        let was_taken = |&machine: &MachineIx| {
+            let Some(node) = sim.input.node(machine) else { return false };
+            // The successor of an evicted pod is created after its node is ready.
+            let mut pods = sim.movable_pods(machine).map(|pod| pod.full_pod(sim.input));
+            sim.machine(machine).launched_by == Some(change)
+                && sim.input.now.since(node.ready_since) < RECENTLY_TAKEN
+                && pods.any(|pod| pod.created_at < node.ready_since)
+        };
+
+        let add = &mut step.change.add;
+        for machine in sim.input.machine_indices().filter(was_taken) {
+            if let Some(index) =
+                add.iter().position(|&(offering, _)| Some(offering) == sim.machine(machine).offering)
+                && sim.limits.allows(add.iter().copied().chain([(add[index].0, 1)]))
+            {
+                add[index].1 += 1;
+                step.is_from_search = false;
+            }
+        }
+    }
+
     /// Takes one machine after the other from the target, until the pods of `turns` all find a node.
     fn split_launches(&mut self, target: &Change, turns: &[MachineIx]) -> Option<Change> {
-        let mut now = MachineCounts::new();
+        let mut in_step = MachineCounts::new();
         let mut later: MachineCounts = target.add.iter().copied().collect();
         loop {
-            // A replacement exists only through its new machines, so even a step that needs none gets one.
-            let step = Change::new(turns.to_vec(), now.clone().into_iter().collect());
+            let step = Change::new(turns.to_vec(), in_step.clone().into_iter().collect());
             let failure = self.finder.drains.dry_run(self.sim, &step, score::default_scheduler).err();
-            if failure.is_none() && !now.is_empty() {
+            // The planner tracks a replacement by its new machines, so the first step has at least one.
+            if failure.is_none() && !in_step.is_empty() {
                 let add_later = later.into_iter().collect();
                 return Some(Change { remove: target.remove.clone(), add: step.add, add_later });
             }
 
             let offering = self.next_machine(&step, &later, failure)?;
-            *now.entry(offering).or_default() += 1;
+            *in_step.entry(offering).or_default() += 1;
             *later.entry(offering).or_default() -= 1;
             later.retain(|_, count| *count > 0);
         }
