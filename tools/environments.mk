@@ -31,6 +31,10 @@ controllers: kube-lab
 karpenter-crds:
 	tools/controllers/karpenter-crds.sh
 
+# The newest supported core of Karpenter.
+newest-karpenter:
+	tools/controllers/newest-karpenter.sh
+
 helm:
 	$(CONDA) $(CACHE)/helm-env kubernetes-helm==3.19.0
 
@@ -65,4 +69,4 @@ newest-ray-env:
 	tools/ray-env/make.sh $(NEWEST_RAY)
 
 .PHONY: lint-env image-packages slurm polars-env kube-lab controllers helm kubernetes-env oldest-kubernetes-env \
-	karpenter-crds prometheus-env browser-env ssh-env moto-env ray-env newest-ray-env
+	karpenter-crds newest-karpenter prometheus-env browser-env ssh-env moto-env ray-env newest-ray-env

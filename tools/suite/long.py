@@ -74,6 +74,11 @@ async def kubernetes(suite: Suite) -> None:
     )
 
 
+async def node_pools(suite: Suite) -> None:
+    system = await suite.program("system", "kubernetes-env", "newest-karpenter")
+    await suite.run(module("node-pools", system, "node_pool_oracle", ALONE))
+
+
 async def oldest_kubernetes(suite: Suite) -> None:
     system = await suite.program("system", "oldest-kubernetes-env", "helm")
     await suite.run(*kubernetes_paths("oldest-kubernetes", system, "oldest-kubernetes-env"))

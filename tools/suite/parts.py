@@ -27,6 +27,7 @@ LONG = by_name(
     long.oldest_kubernetes,
     long.benchmarks,
     long.browser,
+    long.node_pools,
     long.providers,
     long.dist,
     lints.go_vet,

@@ -102,3 +102,15 @@ tests:
       - expr: count by (pool, reason) (ALERTS{alertname="OstlerRenewalStalled"})
         eval_time: 25h
         exp_samples: [{labels: '{pool="stuck", reason="app_at_limit"}', value: 1}]
+
+  - name: a NodePool that stays invalid, and a pod that keeps an outdated node
+    interval: 5m
+    input_series:
+      - {series: 'ostler_notice{code="OSTLER-P631"}', values: 1x100}
+      - {series: 'ostler_notice{code="OSTLER-P633"}', values: 1x100}
+      - {series: 'ostler_nodes_overdue{workload="prod", cause="outdated"}', values: 1x100}
+    promql_expr_test:
+      - expr: &stuck count by (alertname, code) (ALERTS{alertstate="firing", alertname=~"OstlerNode.*"})
+        eval_time: 1h
+        exp_samples: [&invalid {labels: '{alertname="OstlerNodePoolNotFollowed", code="OSTLER-P631"}', value: 1}]
+      - {expr: *stuck, eval_time: 7h, exp_samples: [*invalid, {labels: '{alertname="OstlerNodesOverdue"}', value: 1}]}

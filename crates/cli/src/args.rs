@@ -243,9 +243,9 @@ pub(crate) struct FormatArgs {
 pub(crate) struct RunArgs {
     #[command(flatten)]
     pub(crate) configuration: ConfigurationArgs,
-    /// Address for the API [default: from the file, else 127.0.0.1:8270]
+    /// Address for the API. Repeat it to serve further ports of the same IP address [default: from the file, else 127.0.0.1:8270]
     #[arg(long, value_name = "IP:PORT")]
-    pub(crate) listen: Option<SocketAddr>,
+    pub(crate) listen: Vec<SocketAddr>,
     /// Record each state and its plan in this directory, and every change of the workloads
     #[arg(long, value_name = "DIR")]
     pub(crate) record: Option<PathBuf>,

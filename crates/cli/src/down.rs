@@ -342,10 +342,7 @@ impl ExpectedMachines {
             Millis(0) => "Running work is stopped at once.".to_owned(),
             grace => format!("Running work has {grace} to finish."),
         });
-        print_stderr("Continue? [y/N]");
-        let mut answer = String::new();
-        io::stdin().read_line(&mut answer)?;
-        Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
+        crate::terminal::confirm("Continue?")
     }
 }
 

@@ -20,8 +20,11 @@ use ostler_migrate::karpenter::handover::in_place::ReleasedNodes;
 use ostler_migrate::karpenter::handover::{Handover, NodePoolNames, RESTORE_ADVICE};
 use ostler_model::Access;
 use std::collections::BTreeMap;
+use std::io::{self, IsTerminal};
 use std::sync::Arc;
 use std::time::Duration;
+
+const DRY_RUN_DONE: &str = "This was a dry run. Nothing was changed.";
 
 /// Arguments of `ostler handover`.
 #[derive(Debug, Args)]
@@ -46,8 +49,8 @@ pub(crate) struct HandoverArgs {
     /// Hand the running nodes over instead of replacing them, so that no pod is evicted (recommended)
     #[arg(long)]
     in_place: bool,
-    /// Only show which nodes would change hands, and which the new owner would then remove. A shadow can answer this
-    #[arg(long, requires = "without_drains")]
+    /// Only show which nodes would change hands or be drained, and what would differ. A shadow can answer this
+    #[arg(long)]
     dry_run: bool,
     /// Change only the NodePools, list the nodes that are left, and only warn if nobody takes over
     #[arg(long)]
@@ -122,13 +125,13 @@ fn hand_over_in_place(args: &HandoverArgs, out: &mut Output) -> Result<Exit, Cli
         };
         out.lines(prepared.preview().await)?;
         if args.dry_run {
-            out.line("This was a dry run. Nothing was changed.")?;
+            out.line(DRY_RUN_DONE)?;
             return Ok(Exit::Success);
         }
 
         out.line("")?;
         out.flush()?;
-        let (outcome, released) = match prepared.execute(args.timeout).await {
+        let (outcome, released) = match prepared.execute(args.timeout, &print_stderr).await {
             Ok(result) => result,
             Err(error) => return report_failure(error, "Repeat the command to continue, or reverse it", out),
         };
@@ -186,7 +189,27 @@ fn replace_nodes(args: &HandoverArgs, out: &mut Output) -> Result<Exit, CliError
     let &HandoverArgs { to_karpenter, keep_nodes, all, parallel, timeout, .. } = args;
     let handover =
         Handover { is_to_karpenter: to_karpenter, keep_nodes, all, parallel: parallel.into(), timeout };
-    let outcome = build_runtime()?.block_on(async {
+    let runtime = build_runtime()?;
+
+    // Scripts rely on this command to go ahead, so only a person is asked.
+    let asks = !keep_nodes && io::stdin().is_terminal() && io::stderr().is_terminal();
+    if args.dry_run || asks {
+        match runtime.block_on(handover.preview(&args.connection(), &args.node_pool_names())) {
+            Ok(lines) => out.lines(lines)?,
+            Err(error) => return report_failure(error, "Nothing was changed", out),
+        }
+        if args.dry_run {
+            out.line(DRY_RUN_DONE)?;
+            return Ok(Exit::Success);
+        }
+        out.flush()?;
+        if !crate::terminal::confirm("Drain these nodes?")? {
+            out.line("Nothing was changed.")?;
+            return Ok(Exit::Negative);
+        }
+    }
+
+    let outcome = runtime.block_on(async {
         let connection = args.connection();
         let outcome =
             handover.run(&connection, &args.node_pool_names(), &print_stderr, shutdown_signal()?).await;

@@ -165,6 +165,7 @@ async fn prepare(args: KubeRayArgs) -> Result<DaemonInputs, CliError> {
         down_command: None,
         adopt_options: String::new(),
         take_over: false,
+        further_addresses: Vec::new(),
     })
 }
 

@@ -37,14 +37,18 @@ const BIND_TIMEOUT: Duration = Duration::from_secs(2);
 /// Loads the configuration, and runs the daemon until it stops.
 pub(crate) fn run(args: RunArgs) -> Result<Exit, CliError> {
     init_logging(args.log_format, "info");
+    // Only the first address is checked for whether it needs a token.
+    if args.listen.iter().any(|address| address.ip() != args.listen[0].ip()) {
+        return Err(CliError::Usage("all values of --listen must have the same IP address".to_owned()));
+    }
     let overrides = Overrides {
-        listen: args.listen,
+        listen: args.listen.first().copied(),
         scoring: args.policy.map(Into::into),
         shadow: args.shadow,
         ..Overrides::default()
     };
     let down_command = format!("ostler down {}", args.configuration.to_shell());
-    let listen = args.listen.map(|address| format!(" --listen {address}")).unwrap_or_default();
+    let listen = args.listen.first().map(|address| format!(" --listen {address}")).unwrap_or_default();
     let adopt_options = format!("{}{listen}", args.configuration.to_shell());
 
     let loader = Arc::new(FileLoader::new(args.configuration.clone(), overrides));
@@ -68,6 +72,7 @@ pub(crate) fn run(args: RunArgs) -> Result<Exit, CliError> {
             down_command: Some(down_command),
             adopt_options,
             take_over: args.take_over,
+            further_addresses: args.listen.into_iter().skip(1).collect(),
         })
         .await
     })
@@ -89,6 +94,8 @@ pub(crate) struct DaemonInputs {
     pub(crate) adopt_options: String,
     /// Whether to take over the workers that Ray's own autoscaler launched.
     pub(crate) take_over: bool,
+    /// Other ports on which the API is served too.
+    pub(crate) further_addresses: Vec<SocketAddr>,
 }
 
 /// Returns true, and logs a warning, if a shadow's admin token file does not exist. That is no error, because a shadow
@@ -107,8 +114,16 @@ fn is_shadow_without_token_file(configuration: &Configuration, admin_token_file:
 /// Starts the API, becomes the leader, acquires the store, and runs the main loop until a signal or the loss of a
 /// Lease.
 pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
-    let DaemonInputs { configuration, claimant, reloads, record_dir, down_command, adopt_options, take_over } =
-        inputs;
+    let DaemonInputs {
+        configuration,
+        claimant,
+        reloads,
+        record_dir,
+        down_command,
+        adopt_options,
+        take_over,
+        further_addresses,
+    } = inputs;
     let shutdown = shutdown_signal()?;
     let mut shutdown = std::pin::pin!(shutdown);
     let heartbeat = Heartbeat::default();
@@ -121,8 +136,14 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
             .map_err(|error| CliError::daemon(format!("{error} [OSTLER-D011]")))
     };
     let admin_token_file =
-        api.admin_token_file.filter(|file| !is_shadow_without_token_file(&configuration, file));
-    let tokens = Tokens { read: watch_token(api.token_file)?, admin: watch_token(admin_token_file)? };
+        api.admin_token_file.clone().filter(|file| !is_shadow_without_token_file(&configuration, file));
+    let tokens = || -> Result<Tokens, CliError> {
+        Ok(Tokens {
+            read: watch_token(api.token_file.clone())?,
+            admin: watch_token(admin_token_file.clone())?,
+        })
+    };
+    let first_tokens = tokens()?;
     let listener = bind_with_retry(api.listen).await.map_err(|error| {
         let mut reason = error.to_string();
         if configuration.is_shadow() {
@@ -144,10 +165,17 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
             wait_until_set(servers_stopped.clone()),
         ));
     }
+    for address in further_addresses {
+        let listener = bind_with_retry(address).await.map_err(|error| {
+            CliError::daemon(ostler_daemon::DaemonError::Listen { address, reason: error.to_string() })
+        })?;
+        let stopped = wait_until_set(servers_stopped.clone());
+        tokio::spawn(ostler_console::serve(listener, replica_status.clone(), tokens()?, stopped));
+    }
     let console = tokio::spawn(ostler_console::serve(
         listener,
         replica_status.clone(),
-        tokens,
+        first_tokens,
         wait_until_set(servers_stopped),
     ));
 

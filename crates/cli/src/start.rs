@@ -50,7 +50,8 @@ pub(crate) struct StopArgs {
 /// Runs `ostler start`: stops the current autoscaler, and returns once the new Ostler is ready. A shadow replaces only
 /// an earlier shadow.
 pub(crate) fn start(args: &RunArgs, out: &mut Output) -> Result<Exit, CliError> {
-    let overrides = Overrides { listen: args.listen, shadow: args.shadow, ..Overrides::default() };
+    let overrides =
+        Overrides { listen: args.listen.first().copied(), shadow: args.shadow, ..Overrides::default() };
     let configuration = read_configuration(&args.configuration, overrides)?;
     let claimant = Claimant::new(&args.configuration, &configuration);
     let store = configuration.store_to_run();

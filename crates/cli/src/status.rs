@@ -18,6 +18,7 @@ use ostler_console::{
     DemandView, MachineView, NodeView, PoolView, ProviderView, ReasonText, View, WorkloadView, view,
 };
 use ostler_lifecycle::StateName;
+use ostler_model::kube::NodePoolDifference;
 use ostler_model::pluralize;
 use std::io;
 use std::path::PathBuf;
@@ -99,6 +100,11 @@ fn fetch_and_print(api: &Api, args: &StatusArgs, out: &mut Output) -> Result<(),
             }
             print_view(&view(&status), status.configuration.as_deref(), args.verbose, out)?;
             daily_costs::print_table(&status, args.verbose, out)?;
+            if !status.differences.is_empty() {
+                out.line("")?;
+                out.heading(NodePoolDifference::HEADING)?;
+                out.lines(status.differences.iter().map(|difference| format!("  {difference}")))?;
+            }
         }
     }
     Ok(())

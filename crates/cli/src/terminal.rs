@@ -24,6 +24,14 @@ pub(crate) fn is_interactive(stream: &impl IsTerminal) -> bool {
     stream.is_terminal() && std::env::var_os("TERM").is_none_or(|term| term != "dumb")
 }
 
+/// Asks a question on stderr, and returns whether the answer on stdin is yes.
+pub(crate) fn confirm(question: &str) -> std::io::Result<bool> {
+    crate::exit::print_stderr(&format!("{question} [y/N]"));
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer)?;
+    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
+}
+
 /// Whether to use colour on this stream. `NO_COLOR` turns it off, and `CLICOLOR_FORCE` turns it on for pipes and files.
 pub(crate) fn has_colour(stream: &impl IsTerminal) -> bool {
     let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());

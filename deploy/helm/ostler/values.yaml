@@ -48,7 +48,7 @@ persistence:
 # The API with the web console, health checks and metrics. It replaces `api` in the configuration.
 # The token for actions is in the Secret RELEASE-admin, which Ostler fills (docs/guides/on-call.md).
 api:
-  listen: "0.0.0.0:8270"           # "[::]:8270" in an IPv6 cluster
+  listen: "0.0.0.0:8270"           # "[::]:8270" in an IPv6 cluster. The API is also served on port 9443
   tokenSecret: ""                  # a Secret with the key `token`, for reading; the chart creates one if this is empty
                                    # Argo CD and `helm template` render a new token each time without it
 

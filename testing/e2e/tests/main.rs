@@ -11,6 +11,7 @@ mod kuberay;
 mod kubernetes;
 mod kwok;
 mod machines;
+mod node_pool_oracle;
 mod on_call;
 mod polars_workers;
 mod ray;

@@ -251,8 +251,18 @@ fn pool_view(
         max: pool.max,
         capped: report.overrides.caps.get(pool.pool.as_str()).is_some_and(|cap| *cap <= pool.max),
         states: report.states_of(pool).into_iter().collect(),
-        problem: pool_problem(pool, vocabulary, now, language),
+        problem: if is_full_reservation(pool) { None } else { pool_problem(pool, vocabulary, now, language) },
     }
+}
+
+/// Whether the offering is a capacity reservation that is used up. That is what a reservation is for, and no problem.
+fn is_full_reservation(pool: &PoolReport) -> bool {
+    let offering = pool.pool.as_str().strip_prefix(pool.pool_name()).unwrap_or_default();
+    offering.contains("-reserved")
+        && pool
+            .last_refusal
+            .as_ref()
+            .is_some_and(|refusal| refusal.class == ostler_model::FailureClass::OutOfCapacity)
 }
 
 /// Describes the last request of a Polars scheduler, and the progress towards it.

@@ -103,9 +103,13 @@ impl PreparedHandover {
     ///
     /// # Errors
     /// The handover has stopped halfway. It can be repeated or reversed.
-    pub async fn execute(self, timeout: Duration) -> Result<(Outcome, Option<ReleasedNodes>), HandoverError> {
+    pub async fn execute(
+        self,
+        timeout: Duration,
+        report: &dyn Fn(&str),
+    ) -> Result<(Outcome, Option<ReleasedNodes>), HandoverError> {
         Ok(match self {
-            Self::FromKarpenter(handover) => (handover.execute().await?, None),
+            Self::FromKarpenter(handover) => (handover.execute(report).await?, None),
             Self::FromClusterAutoscaler(handover) => (handover.take_over(timeout).await?, None),
             Self::ToClusterAutoscaler(handover) => (handover.give_back().await?, Some(ReleasedNodes::All)),
             Self::ToKarpenter(handover) => {

@@ -213,7 +213,8 @@ impl ClusterClient {
         Ok(Leader { replica, token })
     }
 
-    /// Probes all replicas concurrently, because one on a dead node never responds. While there are standbys but no
+    /// Probes all replicas and ports concurrently, because a dead node or a firewall never responds.
+    /// While there are standbys but no
     /// leader, a failover is in progress, and the probes are repeated for up to [`FAILOVER_TIMEOUT`].
     fn leading_replica(&self) -> Result<Replica, CliError> {
         const PROBE: ApiCall<'_> = ApiCall { path: "/healthz", body: None };
@@ -275,7 +276,8 @@ impl ClusterClient {
         findings.sort();
         let Release { namespace, name } = &self.release;
         CliError::NoLeader(format!(
-            "found no leader of Ostler {self}: {}. If a firewall is in the way, run the command in a pod: \
+            "found no leader of Ostler {self}: {}. If a firewall is in the way, let the control plane reach one of these ports. \
+             Commands other than `handover` also work in a pod: \
              `kubectl -n {namespace} exec deploy/{name} -- ostler …`",
             findings.join("; ")
         ))
@@ -369,12 +371,16 @@ fn json_body(response: &ApiResponse) -> Value {
 
 fn no_release_error(args: &ClusterArgs, cluster: &Cluster) -> CliError {
     let release = args.release.as_ref().map(|name| format!(" of release {name}")).unwrap_or_default();
-    CliError::NoLeader(match &args.namespace {
+    let message = match &args.namespace {
         Some(namespace) => format!(
             "found no Ostler{release} in namespace {namespace} of cluster {}. `-n` names Ostler's own namespace; a pod's \
              goes into its name, as in `pod/{namespace}/NAME`",
             cluster.name
         ),
         None => format!("found no Ostler{release} in cluster {}", cluster.name),
-    })
+    };
+    CliError::NoLeader(format!(
+        "{message}. If Ostler is scaled to zero, nobody launches nodes for it: scale it up, or return its NodePools with \
+         `ostler handover --to-karpenter --in-place`"
+    ))
 }

@@ -13,6 +13,8 @@ const RELEASE_LABEL: &str = "app.kubernetes.io/instance";
 const DEFAULT_NAME: &str = "ostler";
 /// The name of the container's API port, and of the volume with the read token.
 const API: &str = "api";
+/// A port that the usual firewalls between a control plane and its nodes leave open, because webhooks use it.
+const OPEN_PORT: i32 = 9443;
 /// The most pods that one listing returns. Further pages are not fetched.
 const PODS_MAX: u32 = 500;
 
@@ -67,11 +69,12 @@ async fn list_by_release(pods: Api<Pod>) -> Result<Releases, kube::Error> {
     let mut releases = Releases::new();
     for pod in pods.list(&ListParams::default().labels(POD_SELECTOR).limit(PODS_MAX)).await? {
         let Some(replica) = replica(&pod) else { continue };
+        let open_port = has_open_port(&pod, &replica).then(|| Replica { port: OPEN_PORT, ..replica.clone() });
         let name = pod.labels().get(RELEASE_LABEL).map_or(DEFAULT_NAME, String::as_str).to_owned();
         releases
             .entry(Release { namespace: pod.namespace().unwrap_or_default(), name })
             .or_default()
-            .push(replica);
+            .extend([replica].into_iter().chain(open_port));
     }
     Ok(releases)
 }
@@ -96,6 +99,15 @@ fn replica(pod: &Pod) -> Option<Replica> {
             .filter(|name| is_valid_secret_name(name)),
         admin_secret: admin_secret.map(|(_, name)| name.to_owned()).filter(|name| is_valid_secret_name(name)),
     })
+}
+
+/// Whether the pod serves the API on [`OPEN_PORT`] too. It then counts as two replicas, and the first to answer is used.
+fn has_open_port(pod: &Pod, replica: &Replica) -> bool {
+    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    let mut ports = containers
+        .filter(|container| container.name == DEFAULT_NAME)
+        .flat_map(|container| container.ports.iter().flatten());
+    replica.port != OPEN_PORT && ports.any(|port| port.container_port == OPEN_PORT)
 }
 
 /// Whether `text` is safe as the name of a Secret. It becomes part of a URL, where a slash could select another

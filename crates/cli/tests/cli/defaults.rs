@@ -38,6 +38,26 @@ fn commands_that_only_read_use_the_file_in_this_directory() {
 }
 
 #[test]
+fn a_budgets_schedule_is_checked() {
+    let test_env = TestEnv::new();
+    for (budget, expected) in [
+        ("schedule: '0 0 20 dec *', lasts: 336h", "--- exit 0"),
+        ("schedule: '0 0 30 2 *'", "0 9 * * mon-fri"),
+        ("schedule: '@daily', days: [mon]", "but so is `schedule`"),
+        ("schedule: '@yearly', lasts: 9000h", "longer than a year"),
+    ] {
+        write_configuration(
+            &test_env,
+            "",
+            &format!("scale_down: {{budgets: {{b: {{nodes: 0, {budget}}}}}}},"),
+            "",
+        );
+        let said = untold(&test_env, "check");
+        assert!(said.contains(expected), "{said}");
+    }
+}
+
+#[test]
 fn the_spellings_of_karpenter_get_a_hint() {
     let test_env = TestEnv::new();
     for (pool, workload, hint) in [

@@ -1,8 +1,10 @@
-//! Weekly time windows, for schedules and disruption budgets, and calendar months in UTC, for spending limits.
+//! Recurring time windows, for schedules and disruption budgets, and calendar months in UTC, for spending limits.
 
+use crate::cron::Cron;
 use crate::time::{Millis, Timestamp};
-use crate::time_zone::{ClockChange, LocalTime, TimeZone};
+use crate::time_zone::{ClockChange, LocalTime, TimeZone, local_date};
 use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
 use core::ops::Range;
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +20,7 @@ const EPOCH_WEEKDAY: i128 = 3;
 /// The Gregorian calendar repeats after 400 years.
 const GREGORIAN_CYCLE: u64 = 146_097 * DAY;
 
-/// A time window that recurs daily or on certain weekdays, in the local time of a time zone.
+/// A time window that recurs daily, on certain weekdays or on a cron schedule, in the local time of a time zone.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Window {
     /// The weekdays on which the window opens, where 0 is Monday. An empty set means every day.
@@ -31,6 +33,9 @@ pub struct Window {
     /// `None` means UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<TimeZone>,
+    /// When the window opens, instead of `days` and `from`. The duration is then real time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cron: Option<Cron>,
 }
 
 impl Window {
@@ -47,7 +52,7 @@ impl Window {
         let from = parse_time_of_day(from)?;
         let to = parse_time_of_day(to)?;
         let end = if to > from { to } else { Millis(to.0 + DAY) };
-        Some(Self { days, from, duration: Millis(end.0 - from.0), zone })
+        Some(Self { days, from, duration: Millis(end.0 - from.0), zone, cron: None })
     }
 
     /// Whether the window is open at `now`. A window may extend past midnight, and into the next week.
@@ -57,6 +62,12 @@ impl Window {
     pub fn contains(&self, now: Timestamp) -> bool {
         let zone = self.zone.clone().unwrap_or_default();
         let duration = i128::from(self.duration.0);
+        if let Some(cron) = &self.cron {
+            let opening = last_opening(cron, zone.local_time(now), self.duration);
+            return opening
+                .is_some_and(|opening| i128::from(now.0) < zone.resolve(opening).unix_millis + duration);
+        }
+
         self.openings_near(zone.local_time(now)).any(|opening| {
             let start = zone.resolve(opening);
             // If 02:00 becomes 03:00, the window `02:30-03:00` is open from 03:30 to 04:00.
@@ -85,8 +96,33 @@ impl Window {
             days: self.days.iter().map(|&day| (i128::from(day) + days_later).rem_euclid(7) as u8).collect(),
             from: Millis(opening.rem_euclid(DAY.into()) as u64),
             duration: self.duration,
-            zone: None,
+            ..Self::default()
         }
+    }
+
+    /// Like [`Self::shifted`], but also for a cron schedule, whose dates cannot be shifted. That becomes one weekly
+    /// window for each time that it is open in the week after `from`.
+    pub fn shifted_weekly(&self, from: Timestamp, to: Timestamp) -> Vec<Self> {
+        if self.cron.is_none() {
+            return alloc::vec![self.shifted(from, to)];
+        }
+
+        let minute = Millis::secs(60);
+        let mut windows: Vec<Self> = Vec::new();
+        let mut was_open = false;
+        for later in (0..WEEK).step_by(minute.0 as usize).map(Millis) {
+            let is_open = self.contains(from + later);
+            if is_open && !was_open {
+                let opening = (to + later).0 / minute.0 * minute.0;
+                let weekday = (i128::from(opening / DAY) + EPOCH_WEEKDAY).rem_euclid(7) as u8;
+                windows.push(Self { days: [weekday].into(), from: Millis(opening % DAY), ..Self::default() });
+            }
+            if is_open && let Some(window) = windows.last_mut() {
+                window.duration = Millis(window.duration.0 + minute.0);
+            }
+            was_open = is_open;
+        }
+        windows
     }
 
     /// How a yearly daylight saving change affects the window's opening time. `None` if no change does.
@@ -114,6 +150,24 @@ impl Window {
     fn opens_on(&self, day: i128) -> bool {
         self.days.is_empty() || self.days.contains(&((day + EPOCH_WEEKDAY).rem_euclid(7) as u8))
     }
+}
+
+/// The last local time up to `now` at which the schedule has fired. Looks back only a little further than `duration`.
+fn last_opening(cron: &Cron, now: LocalTime, duration: Millis) -> Option<LocalTime> {
+    let day_length = i128::from(DAY);
+    let mut midnight = now.div_euclid(day_length) * day_length;
+    let mut date = local_date(now)?;
+    for _ in 0..duration.0 / DAY + 3 {
+        let last_minute = (now - midnight).min(day_length - 1) / MINUTE;
+        if cron.fires_on(date)
+            && let Some(minute) = cron.last_minute_until(last_minute as u32)
+        {
+            return Some(midnight + i128::from(minute) * MINUTE);
+        }
+        midnight -= day_length;
+        date = date.yesterday().ok()?;
+    }
+    None
 }
 
 /// Parses one of [`DAYS`] in any letter case, where 0 is Monday.
@@ -150,7 +204,6 @@ pub fn month(now: Timestamp) -> Range<Timestamp> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use alloc::vec::Vec;
 
     #[test]
     fn a_shifted_window_opens_and_closes_after_the_same_time() {
@@ -171,15 +224,23 @@ mod tests {
         let hour = 3_600_000;
         let at = |days: u64, hours: u64| Timestamp(days * DAY + hours * hour);
         // Sundays from 22:00 for four hours; the first Sunday of 1970 was the fourth day.
-        let window =
-            Window { days: [6].into(), from: Millis(22 * hour), duration: Millis(4 * hour), zone: None };
+        let window = Window {
+            days: [6].into(),
+            from: Millis(22 * hour),
+            duration: Millis(4 * hour),
+            ..Window::default()
+        };
         let seen: Vec<bool> = [at(3, 21), at(3, 22), at(4, 1), at(4, 2), at(10, 23)]
             .iter()
             .map(|&now| window.contains(now))
             .collect();
         assert_eq!(seen, [false, true, true, false, true]);
-        let daily =
-            Window { days: [].into(), from: Millis(23 * hour), duration: Millis(2 * hour), zone: None };
+        let daily = Window {
+            days: [].into(),
+            from: Millis(23 * hour),
+            duration: Millis(2 * hour),
+            ..Window::default()
+        };
         assert!(daily.contains(at(1, 0)) && daily.contains(at(1, 23)) && !daily.contains(at(1, 1)));
     }
 
@@ -188,7 +249,7 @@ mod tests {
         let hours = |n: u64| Millis::secs(n * 3600);
         assert_eq!(
             Window::parse("Sat, sun 22:00-04:00"),
-            Some(Window { days: [5, 6].into(), from: hours(22), duration: hours(6), zone: None })
+            Some(Window { days: [5, 6].into(), from: hours(22), duration: hours(6), ..Window::default() })
         );
         assert_eq!(Window::parse("00:00-00:00"), Some(Window { duration: hours(24), ..Window::default() }));
         for text in ["", "sat", "22:00", "24:00-01:00", "someday 01:00-02:00", "01:00-02:00 Europe/Nowhere"] {

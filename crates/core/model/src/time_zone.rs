@@ -90,6 +90,11 @@ impl<'de> Deserialize<'de> for TimeZone {
     }
 }
 
+/// The date of a local time. `None` outside of the range that `jiff` supports.
+pub(crate) fn local_date(time: LocalTime) -> Option<jiff::civil::Date> {
+    Some(Offset::UTC.to_datetime(to_jiff_timestamp(time)?).date())
+}
+
 /// Returns `None` if the time is outside of the range that `jiff` supports.
 fn to_jiff_timestamp(millis: i128) -> Option<jiff::Timestamp> {
     jiff::Timestamp::from_millisecond(millis.try_into().ok()?).ok()

@@ -1,6 +1,7 @@
 //! Limits on the total resources and cost of a workload's machines.
 
 use crate::calendar::month;
+use crate::kube::{EXCLUDED_RESOURCE, LimitOrigin};
 use crate::price::Price;
 use crate::quantity::Resources;
 use crate::time::{Millis, Timestamp};
@@ -43,6 +44,9 @@ pub enum LimitKind {
         /// The pool's name in the configuration.
         pool: Arc<str>,
         resource: Arc<str>,
+        /// Set if the limit comes from the NodePool of the same name, and not from the configuration file.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        origin: Option<LimitOrigin>,
     },
 }
 
@@ -98,8 +102,23 @@ impl fmt::Display for LimitKind {
             Self::Resource(name) => write!(f, "`limits.resources.{name}`"),
             Self::PerHour => f.write_str("`limits.per_hour`"),
             Self::PerMonth => f.write_str("`limits.per_month`"),
-            Self::OfPool { pool, resource } if &**resource == MACHINES => write!(f, "`pools.{pool}.max`"),
-            Self::OfPool { pool, resource } => write!(f, "`pools.{pool}.limits.resources.{resource}`"),
+            Self::OfPool { pool, resource, .. } if &**resource == MACHINES => write!(f, "`pools.{pool}.max`"),
+            Self::OfPool { pool, resource, .. } if &**resource == EXCLUDED_RESOURCE => {
+                write!(f, "the `requirements` of NodePool {pool}")
+            }
+            Self::OfPool { pool, resource, origin } => match origin {
+                None => write!(f, "`pools.{pool}.limits.resources.{resource}`"),
+                Some(LimitOrigin::Spec) => write!(f, "`spec.limits.{resource}` of NodePool {pool}"),
+                Some(LimitOrigin::Annotation) => {
+                    write!(
+                        f,
+                        "the limit on {resource} in the annotation `ostler.dev/limits` of NodePool {pool}"
+                    )
+                }
+                Some(LimitOrigin::Missing) => {
+                    write!(f, "the limit of 0 for the deleted or invalid NodePool {pool}")
+                }
+            },
         }
     }
 }

@@ -123,10 +123,13 @@ impl ConvertedPools {
             if runs_static_nodes(client, &node_pools, &origin.name).await? {
                 let (_, pool) = key;
                 listing.suspended.insert(key.clone());
-                listing.warnings.push(format!(
-                    "pool {}: Ostler launches nothing while Karpenter runs the static NodePool {}",
-                    pool, origin.name
-                ));
+                // `ostler status` lists a followed static NodePool among the differences from Karpenter.
+                if !origin.followed {
+                    listing.warnings.push(format!(
+                        "pool {}: Ostler launches nothing while Karpenter runs the static NodePool {}",
+                        pool, origin.name
+                    ));
+                }
             }
         }
 

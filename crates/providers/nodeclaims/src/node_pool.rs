@@ -184,16 +184,36 @@ pub fn forbids(pool: &Value, reason: &str) -> bool {
     budgets(pool).ok().is_none_or(|original| budgets::forbid_reason(&original, reason))
 }
 
-/// Whether the user's settings keep Karpenter from removing the NodePool's nodes, even empty ones.
+/// Whether the user's settings keep Karpenter from removing the NodePool's empty nodes.
 pub fn keeps_nodes(pool: &Value) -> bool {
-    // `consolidateAfter` does not apply to a static NodePool.
-    let never_consolidates = pool["spec"]["disruption"]["consolidateAfter"] == "Never" && !is_static(pool);
-    never_consolidates || annotates_nodes(pool, DO_NOT_DISRUPT) || forbids(pool, "Empty")
+    never_consolidates(pool) || forbids(pool, "Empty")
 }
 
-/// Whether the user's settings keep Karpenter from replacing the NodePool's unhealthy nodes.
-pub fn forbids_repair(pool: &Value) -> bool {
-    annotates_nodes(pool, DO_NOT_REPAIR) || forbids(pool, "Unhealthy")
+/// Whether the user's settings keep Karpenter from moving the NodePool's pods to save money.
+pub fn keeps_nodes_with_pods(pool: &Value) -> bool {
+    let removes_only_empty_nodes = pool["spec"]["disruption"]["consolidationPolicy"] == "WhenEmpty";
+    never_consolidates(pool) || removes_only_empty_nodes || forbids(pool, "Underutilized")
+}
+
+fn never_consolidates(pool: &Value) -> bool {
+    // `consolidateAfter` does not apply to a static NodePool.
+    let waits_forever = pool["spec"]["disruption"]["consolidateAfter"] == "Never" && !is_static(pool);
+    waits_forever || annotates_nodes(pool, DO_NOT_DISRUPT)
+}
+
+/// Whether the user's settings keep Karpenter from replacing the NodePool's drifted nodes.
+pub fn keeps_drifted_nodes(pool: &Value) -> bool {
+    annotates_nodes(pool, DO_NOT_DISRUPT) || forbids(pool, "Drifted")
+}
+
+/// Whether the NodePool's unhealthy nodes must stay. `node_repair` is Karpenter's feature gate, if that is known.
+///
+/// Without that gate, Karpenter repairs no node, and a user has no reason to forbid it. So a NodePool that keeps even
+/// its empty nodes is then taken to keep its unhealthy ones too.
+pub fn forbids_repair(pool: &Value, node_repair: Option<bool>) -> bool {
+    let is_named =
+        budgets(pool).ok().is_none_or(|original| budgets::forbid_named_reason(&original, "Unhealthy"));
+    annotates_nodes(pool, DO_NOT_REPAIR) || is_named || (node_repair != Some(true) && keeps_nodes(pool))
 }
 
 /// Whether the NodePool's template sets this annotation to `true` on all of its nodes.

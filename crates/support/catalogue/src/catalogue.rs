@@ -118,6 +118,14 @@ impl Catalogue {
         [&*self.live, &*self.own].into_iter().find(|prices| prices.is_complete)
     }
 
+    /// Whether the instance type is available with this capacity type, or is only sold out. Karpenter calls a type
+    /// unavailable for three minutes after the cloud has refused it, and that must not make it vanish from its pools.
+    pub(crate) fn is_offered(&self, machine: &MachineType, capacity: CapacityType, zone: &str) -> bool {
+        let entry = self.complete_list().and_then(|prices| prices.entry(&machine.name));
+        entry.is_some_and(|entry| entry.is_listed(capacity, zone))
+            || self.is_available(machine, capacity, zone)
+    }
+
     /// Whether the instance type is available with this capacity type, as far as is known. An empty zone means any.
     pub(crate) fn is_available(&self, machine: &MachineType, capacity: CapacityType, zone: &str) -> bool {
         let is_listed_in = |prices: &Prices, capacity: Option<CapacityType>| {

@@ -33,6 +33,9 @@ pub struct CatalogueQuery {
     pub by_zone: bool,
     /// The zones that the pool can reach, if that is known.
     pub reach: Option<BTreeSet<String>>,
+    /// The zones in which the pool's node class has a subnet, if that is known. Unlike `reach`, this does not affect
+    /// the offerings that still have machines, because Karpenter decides whether those have drifted.
+    pub class_zones: Option<BTreeSet<String>>,
     /// The zones of a type for which neither the requirements nor the prices name any. An empty name leaves the choice
     /// to the provider.
     pub default_zones: BTreeSet<String>,
@@ -122,7 +125,7 @@ impl Catalogue {
         Some(values).filter(|values| !values.is_empty())
     }
 
-    /// Everything that meets the requirements and is sold.
+    /// Everything that meets the requirements and is offered, even if it is sold out at the moment.
     ///
     /// # Errors
     /// Nothing is left.
@@ -140,10 +143,12 @@ impl Catalogue {
         for machine in self.types(wish)?.into_iter().map(Arc::new) {
             let resources = machine.usable_resources(&wish.shape);
             for zone in zones.clone().unwrap_or_else(|| self.zones_of(wish, &machine)) {
-                let is_sold = |&capacity: &CapacityType| self.is_available(&machine, capacity, zone);
-                for capacity in
-                    CapacityType::ALL.into_iter().filter(|&capacity| wish.allows(capacity)).filter(is_sold)
-                {
+                let is_offered = |&capacity: &CapacityType| {
+                    wish.allows(capacity)
+                        && wish.has_subnet_in(zone)
+                        && self.is_offered(&machine, capacity, zone)
+                };
+                for capacity in CapacityType::ALL.into_iter().filter(is_offered) {
                     let identity =
                         Identity { instance_type: machine.name.clone(), capacity, zone: zone.to_owned() };
                     candidates.push(self.offering(identity, machine.clone(), resources.clone()));
@@ -209,7 +214,11 @@ impl Catalogue {
             None if !wish.by_zone && wish.requirements.iter().all(|one| one.key != ZONE) => {
                 return Some(vec![""]);
             }
-            None => known()?.into_iter().collect(),
+            // A complete list has the zones of all node classes together, and lacks one in which all is sold out.
+            None => match (&wish.class_zones, self.complete_list()) {
+                (Some(zones), Some(_)) => zones.iter().map(String::as_str).collect(),
+                _ => known()?.into_iter().collect(),
+            },
         };
         Some(zones.into_iter().filter(|zone| wish.reaches(zone)).take(ZONES_MAX).collect())
     }
@@ -244,7 +253,12 @@ impl Catalogue {
     pub fn of_machines(&self, wish: &CatalogueQuery, identity: &Identity) -> PricedType {
         let machine = self.instance_type(&identity.instance_type);
         let resources = machine.usable_resources(&wish.shape);
-        PricedType { is_chosen: false, ..self.offering(identity.clone(), machine.into(), resources) }
+        let offering = self.offering(identity.clone(), machine.into(), resources);
+        PricedType {
+            is_chosen: false,
+            is_sold: offering.is_sold && wish.has_subnet_in(&identity.zone),
+            ..offering
+        }
     }
 
     fn offering(&self, identity: Identity, machine: Arc<MachineType>, resources: Resources) -> PricedType {
@@ -276,6 +290,10 @@ impl CatalogueQuery {
         } else {
             capacity == CapacityType::OnDemand
         }
+    }
+
+    fn has_subnet_in(&self, zone: &str) -> bool {
+        zone.is_empty() || self.class_zones.as_ref().is_none_or(|zones| zones.contains(zone))
     }
 
     fn reaches(&self, zone: &str) -> bool {

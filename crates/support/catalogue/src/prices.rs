@@ -213,6 +213,11 @@ impl Entry {
             .filter(move |(market, _)| market.capacity == capacity && region::covers(&market.zone, zone))
     }
 
+    /// Whether the type has a quote with this capacity type in `zone`, even if it is sold out at the moment.
+    pub(crate) fn is_listed(&self, capacity: CapacityType, zone: &str) -> bool {
+        self.quotes_in(Some(capacity), zone).next().is_some()
+    }
+
     /// Whether the type is available with this capacity type in `zone`, or in any zone if `zone` is empty.
     pub(crate) fn is_available(&self, capacity: Option<CapacityType>, zone: &str) -> bool {
         self.quotes_in(capacity, zone).any(|(_, quote)| quote.is_available)

@@ -10,6 +10,7 @@ use crate::reader::settings::settings;
 use crate::reader::value::{Named, Text, choices, text_values};
 use crate::service::{DAY, SECOND};
 use ostler_model::calendar::{DAYS, Window, parse_time_of_day};
+use ostler_model::cron::Cron;
 use ostler_model::time_zone::{ClockChange, TimeZone};
 use ostler_model::{Millis, Offering, ScheduledMin};
 use std::collections::BTreeSet;
@@ -42,7 +43,16 @@ choices! {
     Day: std::array::from_fn::<_, 7, _>(|n| (DAYS[n], Day(n as u8)));
 }
 
-text_values! { TimeOfDay TimeZone }
+text_values! { TimeOfDay TimeZone Cron }
+
+impl Text for Cron {
+    const NAME: &'static str = "cron expression";
+    const EXAMPLE: &'static str = "0 9 * * mon-fri";
+
+    fn parse(text: &str) -> Option<Self> {
+        Self::parse(text)
+    }
+}
 
 impl Text for TimeOfDay {
     const NAME: &'static str = "time of day";
@@ -74,6 +84,7 @@ pub(crate) fn window(
         from: from.map_or(Millis(0), |time| time.0),
         duration: lasts,
         zone: zone.cloned(),
+        cron: None,
     }
 }
 

@@ -3,6 +3,7 @@
 //! A *workload* is a cluster that Ostler scales, and a *provider* launches its machines. An *offering* is one kind of
 //! machine in a pool.
 
+use ostler_model::kube::NodePoolDifference;
 use ostler_model::kube::{Cluster, Pod};
 use ostler_model::{
     Demand, Failure, InstanceId, Node, NodeId, OfferingId, ProviderId, Resources, SpecIx, Timestamp,
@@ -30,6 +31,10 @@ pub struct Status {
     /// Human-readable warnings that do not belong to a single workload or provider.
     #[serde(default)]
     pub notices: Vec<String>,
+    /// How Ostler treats the NodePools that it follows differently from Karpenter. The general differences are listed
+    /// only for NodePools that have not been handed over yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<NodePoolDifference>,
     /// The workloads, sorted by name.
     pub workloads: Vec<WorkloadStatus>,
     /// The providers, sorted by name.

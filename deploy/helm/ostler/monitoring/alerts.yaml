@@ -69,6 +69,16 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "Karpenter scales a NodePool that Ostler scales too. `ostler status` says how to stop it."}
+      - alert: OstlerNodePoolNotFollowed
+        expr: ostler_notice{code=~"OSTLER-P6(29|30|31|32)"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations: {summary: "A NodePool is invalid, unreadable or deleted, or its drifted nodes are not renewed ({{ $labels.code }}). `ostler status` names it."}
+      - alert: OstlerNodesOverdue
+        expr: ostler_nodes_overdue > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations: {summary: "Pods keep {{ $value }} nodes of workload {{ $labels.workload }} that must be replaced. `ostler status` names them."}
       - alert: OstlerDemandUnplaced
         expr: ostler_demand_unplaced > 0
         for: 15m

@@ -74,6 +74,11 @@ spec:
             - /var/lib/ostler/ostler.db
             - --log-format
             - json
+            {{- if ne (include "ostler.port" .) "9443" }}
+            # On EKS, the control plane can usually reach only the ports of webhooks. `ostler status -n` needs one.
+            - "--listen={{ .Values.api.listen }}"
+            - "--listen={{ regexReplaceAll "[0-9]+$" .Values.api.listen "9443" }}"
+            {{- end }}
             {{- if .Values.shadow }}
             - --shadow
             {{- else }}
@@ -93,6 +98,9 @@ spec:
             {{- end }}
           ports:
             - {name: api, containerPort: {{ include "ostler.port" . }}}
+            {{- if ne (include "ostler.port" .) "9443" }}
+            - {name: api-9443, containerPort: 9443}
+            {{- end }}
           livenessProbe:
             httpGet: {path: /healthz, port: api}
             timeoutSeconds: 5

@@ -13,6 +13,10 @@ rules:
 - apiGroups: [karpenter.sh]
   resources: [nodepools]
   verbs: [list]
+# It says which NodePools have a NodeOverlay, which it ignores.
+- apiGroups: [karpenter.sh]
+  resources: [nodeoverlays]
+  verbs: [list]
 # It reads the images, zones and disks of the node classes.
 - apiGroups: [karpenter.k8s.aws]
   resources: [ec2nodeclasses]

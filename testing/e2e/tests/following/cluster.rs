@@ -16,10 +16,10 @@ use std::time::{Duration, Instant};
 use tokio::process::{Child, Command};
 
 pub(super) const PATIENCE: Duration = Duration::from_secs(180);
-pub(super) const FOLLOW: &str = "follow_node_pools: true";
+pub(crate) const FOLLOW: &str = "follow_node_pools: true";
 
-pub(super) struct World {
-    pub(super) client: Client,
+pub(crate) struct World {
+    pub(crate) client: Client,
     /// What has happened, for the message of a failure.
     pub(super) story: Vec<String>,
     admin: PathBuf,
@@ -29,15 +29,18 @@ pub(super) struct World {
     ostler: Option<Child>,
 }
 
-pub(super) fn api(client: &Client, kind: &str) -> Api<DynamicObject> {
+pub(crate) fn api(client: &Client, kind: &str) -> Api<DynamicObject> {
     let (group, version) = match kind {
         "NodePool" | "NodeClaim" => ("karpenter.sh", "v1"),
         "KWOKNodeClass" => ("karpenter.kwok.sh", "v1alpha1"),
+        "NodeOverlay" => ("karpenter.sh", "v1alpha1"),
         "Deployment" => ("apps", "v1"),
+        "Job" => ("batch", "v1"),
+        "PriorityClass" => ("scheduling.k8s.io", "v1"),
         _ => ("", "v1"),
     };
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
-    if matches!(kind, "Pod" | "Deployment") {
+    if matches!(kind, "Pod" | "Deployment" | "Job") {
         return Api::namespaced_with(client.clone(), "default", &resource);
     }
     Api::all_with(client.clone(), &resource)
@@ -45,7 +48,7 @@ pub(super) fn api(client: &Client, kind: &str) -> Api<DynamicObject> {
 
 impl World {
     /// Ostler runs with `account`, and all else with `admin`.
-    pub(super) async fn new(admin: &Path, account: &Path) -> Self {
+    pub(crate) async fn new(admin: &Path, account: &Path) -> Self {
         let world = Self {
             client: client_of(admin).await,
             story: Vec::new(),
@@ -65,7 +68,7 @@ impl World {
         world
     }
 
-    pub(super) fn write(&self, name: &str, text: &str) {
+    pub(crate) fn write(&self, name: &str, text: &str) {
         let draft = self.home.path().join("draft");
         std::fs::write(&draft, text)
             .and_then(|()| std::fs::rename(draft, self.home.path().join(name)))
@@ -77,7 +80,7 @@ impl World {
     }
 
     /// A file whose timers are short, with these further settings of the workload.
-    pub(super) fn configure(&self, settings: &str) {
+    pub(crate) fn configure(&self, settings: &str) {
         let quick = "node_settle: 2s, batch: {idle: 200ms}, drain: {settle: 500ms, load_balancers: 500ms}";
         let provider = "karpenter: {type: nodeclaims, prices_file: types.txt}";
         self.write("ostler.yaml", &format!("workloads: {{cluster: {{kind: kubernetes, {quick}, {settings}}}}}\nproviders: {{{provider}}}\n"));
@@ -91,7 +94,7 @@ impl World {
     }
 
     /// Whether the command has succeeded, and what it has said.
-    pub(super) async fn run(&self, arguments: &str) -> (bool, String) {
+    pub(crate) async fn run(&self, arguments: &str) -> (bool, String) {
         let output = self.command(arguments).output().await.expect("Ostler starts");
         (
             output.status.success(),
@@ -99,13 +102,13 @@ impl World {
         )
     }
 
-    pub(super) async fn hand_over(&self, node_pool: &str) {
+    pub(crate) async fn hand_over(&self, node_pool: &str) {
         let (is_done, said) = self.run(&format!("handover --from-karpenter --in-place {node_pool}")).await;
         assert!(is_done, "{said}\n{}", self.report().await);
     }
 
     /// With `kill -9`, if it runs.
-    pub(super) async fn restart(&mut self) {
+    pub(crate) async fn restart(&mut self) {
         self.stop().await;
 
         let log =
@@ -122,12 +125,12 @@ impl World {
         }
     }
 
-    pub(super) async fn status(&self) -> String {
+    pub(crate) async fn status(&self) -> String {
         self.run(&format!("status --api http://{}", self.api)).await.1
     }
 
     /// Creates the object, or applies it as a merge patch.
-    pub(super) async fn apply(&self, name: &str, patch: Value) {
+    pub(crate) async fn apply(&self, name: &str, patch: Value) {
         let objects = api(&self.client, patch["kind"].as_str().expect("a kind"));
         if objects.get_opt(name).await.expect("an answer").is_some() {
             objects.patch(name, &Default::default(), &Patch::Merge(patch)).await.expect("a valid patch");
@@ -156,7 +159,7 @@ impl World {
     }
 
     /// Those that are not being deleted.
-    pub(super) async fn list(&self, kind: &str, labels: &str) -> Vec<DynamicObject> {
+    pub(crate) async fn list(&self, kind: &str, labels: &str) -> Vec<DynamicObject> {
         let all = api(&self.client, kind).list(&ListParams::default().labels(labels)).await.expect("a list");
         all.into_iter().filter(|object| object.metadata.deletion_timestamp.is_none()).collect()
     }
@@ -172,7 +175,7 @@ impl World {
         pods.iter().filter_map(|pod| Some(pod.data["spec"]["nodeName"].as_str()?.to_owned())).collect()
     }
 
-    pub(super) async fn until(&self, what: &str, is_so: impl AsyncFn() -> bool) {
+    pub(crate) async fn until(&self, what: &str, is_so: impl AsyncFn() -> bool) {
         let began = Instant::now();
         while !is_so().await {
             assert!(began.elapsed() < PATIENCE, "waited in vain until {what}\n{}", self.report().await);
@@ -180,7 +183,7 @@ impl World {
         }
     }
 
-    pub(super) async fn report(&self) -> String {
+    pub(crate) async fn report(&self) -> String {
         let describe = |claim: &DynamicObject| format!("{} {:?}", claim.name_any(), claim.labels());
         let claims: Vec<String> = self.list("NodeClaim", "").await.iter().map(describe).collect();
         let log = last_lines(self.read("ostler.log").lines(), 25);

@@ -8,8 +8,11 @@ mod manifest;
 mod mock;
 mod random_edits;
 
+pub(crate) use cluster::{FOLLOW, World, api};
+pub(crate) use mock::merge;
+pub(crate) use random_edits::system_node;
+
 use crate::machines::nodeclaims::Cluster;
-use cluster::World;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, LocalSet};
@@ -56,4 +59,36 @@ async fn series_with_karpenter() {
         let account = cluster.lab.kubeconfig_of("ostler", "ostler").await;
         random_edits::play(World::new(cluster.lab.kubeconfig(), &account).await, None, seed).await;
     }
+}
+
+/// The store outlives an Ostler that has given its nodes back, and the next Ostler's file lacks their type.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_with_an_old_record_is_refused_without_waiting() {
+    let cluster = Cluster::new().await;
+    let mut world = World::new(cluster.lab.kubeconfig(), cluster.lab.kubeconfig()).await;
+    world.apply("general", manifest::Manifest::default().patch()).await;
+    world.scale("general", 1).await;
+    world.until("the pod has a node", async || world.placed("general").await.len() == 1).await;
+
+    world.restart().await;
+    world.hand_over("general").await;
+    world.until("the node has a record", async || world.status().await.contains("1 running")).await;
+    world.stop().await;
+    let (is_back, said) = world.run("handover --to-karpenter --in-place").await;
+    assert!(is_back, "{said}");
+
+    let class = serde_json::json!({"group": "karpenter.kwok.sh", "kind": "KWOKNodeClass", "name": "default"});
+    let pool = serde_json::json!({
+        "provider": "karpenter", "max": 5, "labels": {"karpenter.sh/nodepool": "general"},
+        "requirements": [{"key": "node.kubernetes.io/instance-type", "operator": "In", "values": [manifest::LARGE]}],
+        "template": {"node_class": class, "node_pool": {"name": "general"}},
+    });
+    world.configure(&format!("pools: {{general: {pool}}}"));
+    world.restart().await;
+
+    let (is_done, said) = world.run("handover --from-karpenter --in-place --timeout 2min").await;
+    assert!(
+        !is_done && said.contains("no offering has its type") && !said.contains("waiting up to"),
+        "{said}"
+    );
 }

@@ -112,7 +112,7 @@ pub(super) async fn play(mut world: World, mock: Option<&Mock>, seed: u64) {
 }
 
 /// Karpenter itself runs somewhere, so its cluster is never without a node. `handover` needs one for its questions.
-pub(super) fn system_node() -> Value {
+pub(crate) fn system_node() -> Value {
     let size = json!({"cpu": "2", "memory": "8Gi", "pods": "29"});
     json!({
         "apiVersion": "v1", "kind": "Node", "metadata": {"labels": {SITE_LABEL: KUBELETS}},
@@ -124,7 +124,9 @@ pub(super) fn system_node() -> Value {
 impl Series {
     async fn begin(&mut self) {
         // An empty node whose drain was cancelled would otherwise stay for longer than the series waits.
-        self.world.configure(&format!("{FOLLOW}, scale_down: {{delay_after_failure: 5s}}"));
+        self.world.configure(&format!(
+            "{FOLLOW}, scale_down: {{delay_after_failure: 5s, unneeded: 2s, empty: 2s}}"
+        ));
         self.world.apply("system", system_node()).await;
         self.world.restart().await;
         let names = [self.create().await, self.create().await];

@@ -42,9 +42,13 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) async fn new() -> Self {
+        Self::with(Controller::karpenter).await
+    }
+
+    pub(crate) async fn with(start_karpenter: impl AsyncFnOnce(&Lab) -> Controller) -> Self {
         let turn = TURN.lock().await;
         let lab = Lab::start().await;
-        let karpenter = Controller::karpenter(&lab).await.into();
+        let karpenter = start_karpenter(&lab).await.into();
         for manifest in ["rbac.yaml", "karpenter.yaml"] {
             let text = std::fs::read_to_string(project(&format!("deploy/{manifest}")));
             let text = text.expect("a manifest").replace("karpenter.k8s.aws", "karpenter.kwok.sh");

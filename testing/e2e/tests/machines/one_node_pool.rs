@@ -101,6 +101,14 @@ async fn a_shadow_answers_only_a_dry_run(shell: &Shell<'_>, converted: &str) {
     let said = shell.run(&format!("{asked} --dry-run"), 0, &shown).await;
     assert!(!said.contains("pod/default/general") && !said.contains("pod/default/batch"), "{said}");
 
+    let shown =
+        ["NodePools to stop:\n  batch\n", "Differences from Karpenter", "from 1 node. With --in-place"];
+    shell.run("ostler handover --from-karpenter batch --dry-run", 0, &shown).await;
+    // `script` gives the command a terminal, on which it asks.
+    let on_terminal = "echo n | script -qec 'ostler handover --from-karpenter batch' /dev/null";
+    shell.run(on_terminal, 1, &["This evicts up to", "[y/N]", "Nothing was changed"]).await;
+    assert_eq!(limit(shell, "batch"), "40");
+
     shell.run(&format!("{asked} --timeout 1s"), 1, &["without shadow mode", "Nothing was changed"]).await;
     assert_eq!(limit(shell, "general"), "40");
     shadow.kill().await.expect("the shadow stops");

@@ -23,6 +23,8 @@ pub(super) struct Cluster {
     pub(super) expire_after: &'static str,
     /// The `nodes` of the disruption budget.
     pub(super) budget: &'static str,
+    /// Whether a second budget forbids all disruption for the first 40 minutes of every third hour.
+    pub(super) has_freeze: bool,
 }
 
 impl Cluster {
@@ -38,6 +40,7 @@ impl Cluster {
             consolidate_after: random.one_of(&["0s", "30s", "1m", "1m", "5m"]),
             expire_after: random.one_of(&["720h", "720h", "720h", "5h"]),
             budget: random.one_of(&["10%", "10%", "1", "30%", "100%"]),
+            has_freeze: random.chance(20),
         }
     }
 
@@ -80,12 +83,16 @@ impl Cluster {
             json!([])
         };
         let policy = if self.consolidates { "WhenEmptyOrUnderutilized" } else { "WhenEmpty" };
+        let mut budgets = vec![json!({"nodes": self.budget})];
+        if self.has_freeze {
+            budgets.push(json!({"nodes": "0", "schedule": "0 */3 * * *", "duration": "40m"}));
+        }
 
         json!({"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "metadata": {"name": name}, "spec": {
             "disruption": {
                 "consolidationPolicy": policy,
                 "consolidateAfter": self.consolidate_after,
-                "budgets": [{"nodes": self.budget}],
+                "budgets": budgets,
             },
             "template": {"spec": {
                 "expireAfter": self.expire_after,

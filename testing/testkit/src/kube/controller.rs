@@ -5,7 +5,7 @@ use super::server::Server;
 use crate::ports::free_port;
 use k8s_openapi::ByteString;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// A running controller. It ends when it is dropped, and when this process ends, however it does.
 #[derive(Debug)]
@@ -27,14 +27,14 @@ impl Controller {
 
     /// Karpenter with its simulated cloud.
     pub async fn karpenter(lab: &Lab) -> Self {
-        let (metrics, health) = (free_port(), free_port());
-        let variables = vec![
-            ("DISABLE_LEADER_ELECTION", "true".to_owned()),
-            ("METRICS_PORT", metrics.to_string()),
-            ("HEALTH_PROBE_PORT", health.to_string()),
-            ("FEATURE_GATES", "StaticCapacity=true".to_owned()),
-        ];
-        Self::start(lab, "karpenter", vec![], variables).await
+        Self::start(lab, "karpenter", vec![], karpenter_variables("StaticCapacity=true")).await
+    }
+
+    /// The newest supported core of Karpenter with its simulated cloud. Its provider for AWS may need an older one.
+    pub async fn newest_karpenter(lab: &Lab, feature_gates: &str) -> Self {
+        let place = super::built_by("tools/controllers/newest-karpenter.sh");
+        assert!(place.is_dir(), "there is no Karpenter in {}: run `make newest-karpenter`", place.display());
+        Self::start_from(&place, lab, "karpenter", vec![], karpenter_variables(feature_gates)).await
     }
 
     /// Karpenter with its provider for AWS, which finds all of AWS on one port of this host.
@@ -88,16 +88,26 @@ impl Controller {
         controller
     }
 
-    /// Adds its CustomResourceDefinitions to the control plane, and starts it.
     async fn start(
+        lab: &Lab,
+        name: &str,
+        arguments: Vec<String>,
+        variables: Vec<(&'static str, String)>,
+    ) -> Self {
+        Self::start_from(&place(), lab, name, arguments, variables).await
+    }
+
+    /// Adds the CustomResourceDefinitions of a program in `place` to the control plane, and starts it.
+    async fn start_from(
+        place: &Path,
         lab: &Lab,
         name: &str,
         arguments: Vec<String>,
         mut variables: Vec<(&'static str, String)>,
     ) -> Self {
-        lab.add_kinds(&place().join(format!("{name}-crds"))).await;
+        lab.add_kinds(&place.join(format!("{name}-crds"))).await;
         variables.push(("KUBECONFIG", lab.kubeconfig().display().to_string()));
-        let (program, log) = (place().join(name), lab.directory().join(format!("{name}.log")));
+        let (program, log) = (place.join(name), lab.directory().join(format!("{name}.log")));
         let mut controller = Self { program, arguments, variables, log, server: None };
         controller.revive();
         controller
@@ -120,6 +130,15 @@ impl Controller {
     pub fn log(&self) -> String {
         fs::read_to_string(&self.log).unwrap_or_default()
     }
+}
+
+fn karpenter_variables(feature_gates: &str) -> Vec<(&'static str, String)> {
+    vec![
+        ("DISABLE_LEADER_ELECTION", "true".to_owned()),
+        ("METRICS_PORT", free_port().to_string()),
+        ("HEALTH_PROBE_PORT", free_port().to_string()),
+        ("FEATURE_GATES", feature_gates.to_owned()),
+    ]
 }
 
 /// The directory with the CRDs of the supported releases of Karpenter, in the folders `oldest` and `newest`.

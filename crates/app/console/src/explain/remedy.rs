@@ -5,6 +5,8 @@
 
 use crate::language::{Language, tr};
 use ostler_model::Quantity;
+use ostler_model::kube::{EXCLUDED_RESOURCE, LimitOrigin};
+use ostler_model::totals::LimitKind;
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::kubernetes::types::Remedy;
 
@@ -36,6 +38,14 @@ fn fix_for(obstacle: &Unfit, language: Language) -> Option<String> {
             tr!(language, "raise the pool's `max`", "プールの `max` を上げる")
         }
         Unfit::TotalAtMax { .. } => tr!(language, "raise `max_nodes`", "`max_nodes` を上げる"),
+        Unfit::AtLimit { limit: LimitKind::OfPool { pool, origin: Some(LimitOrigin::Missing), .. } } => {
+            tr!(language, "restore or correct NodePool {pool}", "NodePool {pool} を戻すか直す")
+        }
+        Unfit::AtLimit { limit: limit @ LimitKind::OfPool { resource, .. } }
+            if &**resource == EXCLUDED_RESOURCE =>
+        {
+            tr!(language, "widen {limit}", "{limit} を広げる")
+        }
         Unfit::AtLimit { limit } => tr!(language, "raise {limit}", "{limit} を上げる"),
 
         Unfit::Taint { taint } => {

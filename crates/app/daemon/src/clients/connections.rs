@@ -239,8 +239,8 @@ impl Connections {
         inner.effective.keep_offerings(configured, records, machines) && inner.rebuild_config()
     }
 
-    /// Records the labels, devices and schedulers that the pods of an observed cluster ask for. Returns whether that
-    /// changes the workload's offerings or schedulers.
+    /// Records the labels and devices that the pods of an observed cluster ask for. Returns whether that changes the
+    /// workload's offerings.
     pub(crate) fn update_from_cluster(
         &self,
         workload: &WorkloadId,
@@ -249,10 +249,7 @@ impl Connections {
         let mut inner = self.inner.lock();
         let Some(config) = inner.config.clone() else { return false };
 
-        let has_new_offerings =
-            inner.effective.update_selectors(&config, workload, cluster) && inner.rebuild_config();
-        let has_new_scheduler = inner.effective.update_schedulers(&config, workload, cluster);
-        has_new_offerings || has_new_scheduler
+        inner.effective.update_selectors(&config, workload, cluster) && inner.rebuild_config()
     }
 
     /// The live prices and node classes of each provider.

@@ -124,7 +124,7 @@ impl NodePoolLocation {
     }
 
     fn open_reader(&self) -> Result<Reader, String> {
-        Reader::open(self.connection.clone(), self.site.clone(), self.workload.clone())
+        Reader::open(&self.connection.clone(), self.site.clone(), self.workload.clone())
             .map_err(|error| error.to_string())
     }
 }
@@ -279,6 +279,11 @@ impl NodePoolWatcher {
         for warning in settings.warnings.iter().filter(|warning| !self.settings.warnings.contains(warning)) {
             tracing::warn!("{warning}");
         }
+        for difference in settings.differences.iter().filter(|difference| !difference.is_general) {
+            if self.settings.differences.iter().all(|known| known.text != difference.text) {
+                tracing::warn!("{difference}");
+            }
+        }
         let has_changed = settings != self.settings;
         self.settings = settings;
         has_changed
@@ -298,9 +303,6 @@ fn merge(
     Ok((follower, configuration))
 }
 
-/// Passes an observation to the follower, and logs the converter's notes on the NodePools that have changed.
 fn apply_observation(follower: &mut Follower, observation: &Observation) {
-    for note in block_in_place(|| follower.update(observation, now())) {
-        tracing::info!("{note}");
-    }
+    block_in_place(|| follower.update(observation, now()));
 }

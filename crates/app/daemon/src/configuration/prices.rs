@@ -33,8 +33,8 @@ const RETRY_DELAY: Millis = Millis::secs(30);
 /// The largest accepted response from a `prices_url`. Karpenter's metrics for a whole cloud take a few megabytes.
 const RESPONSE_BYTES_MAX: u64 = 64 << 20;
 /// How often a `prices_url` is requested until a response has prices. Karpenter's Service also routes to standby
-/// replicas, which have none.
-const ATTEMPTS: u32 = 6;
+/// replicas, which have none. With the usual two replicas, one reading in a million fails.
+const ATTEMPTS: u32 = 20;
 
 /// The live prices and node classes of each provider.
 pub(crate) type LivePrices = BTreeMap<ProviderId, LiveSource>;

@@ -98,6 +98,11 @@ pub(super) fn simulate_takeover(
     let report = plan_twice(simulated);
     for record in &report.instances {
         let Some(node) = &record.node else { continue };
+        // A refused node can still have a record from before it was given back to Karpenter. That does not make it
+        // Ostler's, and the command would wait in vain for it to become adoptable.
+        if outcomes.contains_key(node) && !adoptions.contains_key(node) {
+            continue;
+        }
         let outcome = TakeoverOutcome::Managed {
             adoption: adoptions.remove(node),
             removal: removal_reason(&report, record),

@@ -466,6 +466,18 @@ impl ReadModel for StatusStore {
         notices.extend(self.stale_scheduler_warnings());
         notices.extend(self.connections.warnings());
 
+        // Without this, a new leader would seem to have no workload and no problem.
+        let config = self.connections.config();
+        for workload in config.iter().flat_map(|config| &config.workloads) {
+            if entries.iter().all(|entry| entry.status.workload != workload.id) {
+                notices.push(format!(
+                    "Ostler has just begun to lead, and does not know workload {} yet",
+                    workload.id
+                ));
+            }
+        }
+        let following = config.as_ref().and_then(|config| config.following.as_ref());
+
         let mut workloads = Vec::new();
         for entry in entries {
             let savings_lines = savings.get(&entry.status.workload);
@@ -475,6 +487,7 @@ impl ReadModel for StatusStore {
             format: Status::FORMAT,
             ostler: env!("CARGO_PKG_VERSION").to_owned(),
             configuration: None,
+            differences: following.map(|following| following.current_differences()).unwrap_or_default(),
             started_at: self.started_at,
             at: now(),
             notices,

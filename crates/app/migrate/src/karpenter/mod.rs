@@ -4,6 +4,8 @@
 //! moves their nodes to Ostler or back.
 
 pub mod convert;
+pub mod differences;
 pub mod follow;
 pub mod handover;
+mod installation;
 mod service;

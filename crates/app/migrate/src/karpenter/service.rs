@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 /// The metrics URL of an installation that follows Karpenter's documentation.
 pub(crate) const DEFAULT_METRICS_URL: &str = "http://karpenter.kube-system:8080/metrics";
 /// Karpenter's Helm chart sets this label to `karpenter`, whatever the name of the release.
-const NAME_LABEL: &str = "app.kubernetes.io/name";
+pub(crate) const NAME_LABEL: &str = "app.kubernetes.io/name";
 
 /// Returns Karpenter's Service as JSON, or `None` if the cluster has none with a metrics port.
 pub(crate) async fn find(client: &kube::Client) -> Result<Option<Value>, kube::Error> {

@@ -16,6 +16,7 @@ mod handover;
 mod labels;
 pub mod moves;
 mod node;
+mod node_pool;
 mod pod;
 mod policy;
 mod provisioning;
@@ -41,6 +42,7 @@ pub use labels::{
     ARCH, CONVERTED_FROM, NODE_POOL, OS, OSTLER_POOL_LABEL, architecture, label_value, node_labels,
 };
 pub use node::{KubeNode, NodeTemplate, Taint, TaintEffect};
+pub use node_pool::{EXCLUDED_RESOURCE, LimitOrigin, NodePoolDifference};
 pub use pod::{
     AffinityTerm, Compare, Eviction, EvictionWave, HostPort, Owner, Pod, PodSpec, Preference, Protocol,
     TERMINATION_MARGIN, Toleration, TopologySpread, VolumeConstraint,

@@ -253,6 +253,10 @@ pub struct Eviction {
     /// Whether `restartPolicy` is not `Always`.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub runs_once: bool,
+    /// Whether an annotation says that the pod belongs to its node like a DaemonSet pod, as the helper of a volume
+    /// driver does.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub counts_as_daemon: bool,
     /// The termination grace period.
     pub grace: Millis,
     /// Set for a Ray worker whose autoscaler reports in annotations whether it is busy. The do-not-disrupt annotations
@@ -319,7 +323,8 @@ impl Pod {
 
     /// Whether the pod is a DaemonSet pod or a mirror pod. Both are tied to their node, and never move.
     pub fn is_daemon_or_mirror(&self) -> bool {
-        self.owner.as_ref().is_some_and(|owner| matches!(&*owner.kind, "DaemonSet" | "Node"))
+        self.eviction.counts_as_daemon
+            || self.owner.as_ref().is_some_and(|owner| matches!(&*owner.kind, "DaemonSet" | "Node"))
     }
 
     /// Whether a drain of the pod's node would have to evict it.

@@ -88,6 +88,12 @@ pub struct KubePolicy {
     pub repair: RepairPolicy,
     /// Nodes are launched for pods of these schedulers.
     pub schedulers: BTreeSet<Arc<str>>,
+    /// For each pool whose limits come from a NodePool, where they are written.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub limit_origins: BTreeMap<Arc<str>, super::LimitOrigin>,
+    /// Whether nodes are launched for the pods of all other schedulers too, as Karpenter does.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub serves_all_schedulers: bool,
     /// No nodes are launched or kept for pods with a lower priority.
     pub expendable_below: i32,
     /// The filter plug-ins that are disabled in the scheduler's profile.
@@ -318,6 +324,8 @@ impl Default for KubePolicy {
             drain: DrainRules { let_jobs_finish: true, ..DrainRules::default() },
             repair: RepairPolicy::default(),
             schedulers: ["default-scheduler".into()].into(),
+            serves_all_schedulers: false,
+            limit_origins: BTreeMap::new(),
             expendable_below: -10,
             filters_off: BTreeSet::new(),
             headroom: Vec::new(),
@@ -332,7 +340,8 @@ impl KubePolicy {
     /// Whether nodes are launched for pods of this scheduler. GKE's `optimize-utilization` profile counts as the
     /// default scheduler, because it has the same filters.
     pub fn serves_scheduler(&self, name: &str) -> bool {
-        self.schedulers.contains(name)
+        self.serves_all_schedulers
+            || self.schedulers.contains(name)
             || (name == "gke.io/optimize-utilization-scheduler"
                 && self.schedulers.contains("default-scheduler"))
     }

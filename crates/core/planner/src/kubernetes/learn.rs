@@ -21,7 +21,9 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy, Taint, ZONE, ZoneLabels};
+use ostler_model::kube::{
+    CONVERTED_FROM, Cluster, HOSTNAME, KubeNode, KubePolicy, NODE_POOL, Taint, ZONE, ZoneLabels,
+};
 use ostler_model::{Labels, NodeId, Offering, OfferingId, Quantity, Resources};
 
 /// The ready, healthy nodes of one offering that were launched with its current configuration.
@@ -29,6 +31,8 @@ struct ReadyNodes<'a> {
     offering: &'a Offering,
     /// Oldest first.
     nodes: Vec<&'a KubeNode>,
+    /// Those of `nodes` whose labels and taints a new node would have too.
+    current: Vec<&'a KubeNode>,
     /// The instance record of the last node in `nodes`.
     newest_serial: Serial,
 }
@@ -83,12 +87,26 @@ fn ready_nodes_by_offering<'a, 'd: 'a>(
         let ready = by_offering.entry(&offering.id).or_insert(ReadyNodes {
             offering,
             nodes: Vec::new(),
+            current: Vec::new(),
             newest_serial,
         });
         ready.nodes.push(node);
+        if has_current_settings(instance, offering, node) {
+            ready.current.push(node);
+        }
         ready.newest_serial = newest_serial;
     }
     by_offering
+}
+
+/// Whether a machine that is not outdated is known to have the offering's present labels and taints.
+///
+/// An adopted machine has no launch hash. That is harmless in a node group, whose settings Ostler does not write. But a
+/// node that was adopted from a NodePool may be older than the NodePool's last edit.
+fn has_current_settings(instance: &Instance, offering: &Offering, node: &KubeNode) -> bool {
+    let is_from_node_pool =
+        offering.labels.contains_key(CONVERTED_FROM) || node.labels.contains_key(NODE_POOL);
+    !instance.launch_hash().is_empty() || !is_from_node_pool
 }
 
 /// Whether newer nodes of the offering have turned out to be unusable. An old healthy node must not hide their defect.
@@ -109,7 +127,7 @@ fn summarize_nodes(
     previous: Option<&LearnedNode>,
     overhead: &Overhead,
 ) -> LearnedNode {
-    let ReadyNodes { offering, nodes, newest_serial } = ready;
+    let ReadyNodes { offering, nodes, current, newest_serial } = ready;
 
     // A CSI driver reports its limit some time after the node is ready, so start from the limits that are known.
     let mut attach_limits = previous.map(|previous| previous.attach_limits.clone()).unwrap_or_default();
@@ -120,9 +138,14 @@ fn summarize_nodes(
     // Take the features of the two newest nodes, so that one faulty node cannot remove a feature from the offering.
     let features = nodes.iter().rev().take(2).flat_map(|node| node.features.iter().cloned()).collect();
 
+    // No edit of a pool changes where its nodes are, so any node shows the labels of the zone and the region.
+    let mut labels = common_labels(nodes);
+    labels.retain(|key, _| key.starts_with("topology.") || key.starts_with("failure-domain."));
+    labels.extend(common_labels(current));
+
     LearnedNode {
         allocatable: typical_allocatable(offering, nodes, overhead),
-        labels: common_labels(nodes),
+        labels,
         launch_hash: offering.launch_hash.clone(),
         declared: offering.resources.clone(),
         attach_limits,
@@ -201,7 +224,7 @@ fn learn_taints_and_missing_labels(
             && !node.draining
             && node.protection_reason.is_none()
     };
-    let settled: Vec<&KubeNode> = ready.nodes.iter().copied().filter(|node| is_settled(node)).collect();
+    let settled: Vec<&KubeNode> = ready.current.iter().copied().filter(|node| is_settled(node)).collect();
     let Some(first) = settled.first() else {
         learned.is_unsettled = true;
         if let Some(previous) = previous {

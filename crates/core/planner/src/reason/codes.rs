@@ -107,7 +107,7 @@ reasons! {
     Self::DrainRejected { .. } => "drain_rejected", "The cluster rejected the drain because the node is in use again. The node stays.", "";
     Self::DrainFailed { .. } => "drain_failed", "The drain could not be started. The node stays.", "";
     Self::DrainOverdue { .. } => "drain_overdue", "The cluster did not start the drain in time. The node stays.", "";
-    Self::MachineLeftOver => "machine_left_over", "The node is gone. Its machine is terminated.", "";
+    Self::MachineLeftOver => "machine_left_over", "The node is drained or gone. Its machine is terminated.", "";
     Self::MachineOwnedByOther => "machine_owned_by_other", "The record is closed because its machine belongs to another record now.", "";
     Self::TerminationRefused { .. } => "termination_refused", "The provider could not terminate the machine. Ostler keeps trying, less and less often.", "The machine may still cost money: check the provider.";
     Self::TerminationOverdue { .. } => "termination_overdue", "The provider has not terminated the machine in time. Ostler tries again.", "The machine may still cost money: check the provider.";

@@ -128,7 +128,7 @@ impl Reason {
             Self::DrainRejected { message } => format!("drain rejected: {message}"),
             Self::DrainFailed { failure } => format!("drain failed: {failure}"),
             Self::DrainOverdue { after } => format!("drain did not start within {after}"),
-            Self::MachineLeftOver => format!("{node} is gone, terminating its machine"),
+            Self::MachineLeftOver => format!("{node} is drained or gone, terminating its machine"),
             Self::MachineOwnedByOther => "its machine belongs to another record now".to_string(),
             Self::TerminationRefused { failure } => format!("termination failed, trying again: {failure}"),
             Self::TerminationOverdue { after } => format!("not terminated after {after}, trying again"),

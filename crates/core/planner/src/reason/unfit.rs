@@ -9,6 +9,8 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
+use ostler_model::kube::LimitOrigin;
+use ostler_model::totals::LimitKind;
 use ostler_model::{OfferingId, Quantity};
 use ostler_scaling::decision::Unfit;
 
@@ -163,6 +165,9 @@ impl Vocabulary {
             Unfit::OfferingAtMax { max } => format!("at its maximum of {}", self.nodes((*max).into())),
             Unfit::TotalAtMax { max } => {
                 format!("the cluster is at its maximum (`{}: {max}`)", self.max_total())
+            }
+            Unfit::AtLimit { limit: LimitKind::OfPool { pool, origin: Some(LimitOrigin::Missing), .. } } => {
+                format!("NodePool {pool} was deleted, or is invalid")
             }
             Unfit::AtLimit { limit } => format!("more {}s would exceed {limit}", self.node()),
             Unfit::BackingOff => "backing off after a failure".to_string(),

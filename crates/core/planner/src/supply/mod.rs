@@ -80,8 +80,12 @@ fn configured_limits(
     let pools = Pools::from_offerings(offerings.iter().map(|offering| &offering.pool));
     let by_name: BTreeMap<&PoolName, &Pool> = pools.iter().map(|(pool, _)| (&pool.name, pool)).collect();
     for (name, pool) in by_name {
-        let pool_limit =
-            |resource: &str| LimitKind::OfPool { pool: name.as_str().into(), resource: resource.into() };
+        let origin = policy.kubernetes().and_then(|policy| policy.limit_origins.get(name.as_str())).copied();
+        let pool_limit = |resource: &str| LimitKind::OfPool {
+            pool: name.as_str().into(),
+            resource: resource.into(),
+            origin,
+        };
         for (resource, maximum) in pool.limits.iter() {
             all.push((pool_limit(resource), maximum.as_ten_thousandths()));
         }

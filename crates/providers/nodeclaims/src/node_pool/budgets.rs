@@ -48,10 +48,17 @@ pub fn is_for_all_reasons(budget: &Value) -> bool {
 
 /// Whether one of the budgets allows no node for this reason at all times.
 pub(super) fn forbid_reason(budgets: &Value, reason: &str) -> bool {
-    budgets.as_array().into_iter().flatten().any(|budget| {
-        let names_reason = budget["reasons"].as_array().is_some_and(|named| named.contains(&reason.into()));
-        (names_reason || is_for_all_reasons(budget)) && is_zero(budget) && budget["schedule"].is_null()
-    })
+    forbid_named_reason(budgets, reason) || permanent_zeros(budgets).any(is_for_all_reasons)
+}
+
+/// Like [`forbid_reason`], but only for the budgets that list the reason.
+pub(super) fn forbid_named_reason(budgets: &Value, reason: &str) -> bool {
+    permanent_zeros(budgets)
+        .any(|budget| budget["reasons"].as_array().is_some_and(|named| named.contains(&reason.into())))
+}
+
+fn permanent_zeros(budgets: &Value) -> impl Iterator<Item = &Value> {
+    budgets.as_array().into_iter().flatten().filter(|budget| is_zero(budget) && budget["schedule"].is_null())
 }
 
 /// Whether the budgets together keep Karpenter from removing any healthy node.

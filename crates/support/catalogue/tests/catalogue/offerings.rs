@@ -108,6 +108,22 @@ fn metrics_say_what_is_sold_and_where() {
 }
 
 #[test]
+fn zones_come_from_the_node_class_and_an_unavailable_offering_is_only_sold_out() {
+    let sold = metrics(&[
+        ("m7i.large", "on-demand", "a", 0.11, false),
+        ("m7i.large", "on-demand", "b", 0.11, true),
+        ("m7i.large", "on-demand", "other-class", 0.11, true),
+    ]);
+    let catalogue = Catalogue { live: with_table(&sold).own, ..ec2() };
+    let query = CatalogueQuery { class_zones: Some(["a", "b"].map(str::to_owned).into()), ..wish(&[]) };
+
+    let with_machines = Identity::read("m7i.large-on-demand-other-class").into_iter().collect();
+    let offerings = catalogue.offerings(&query, &with_machines).expect("offerings");
+    let found = Vec::from_iter(offerings.iter().map(|one| (&*one.identity.zone, one.is_chosen, one.is_sold)));
+    assert_eq!(found, [("a", true, false), ("b", true, true), ("other-class", false, false)]);
+}
+
+#[test]
 fn each_layer_corrects_the_one_before_and_nothing_is_free() {
     let live = metrics(&[
         ("m7i.large", "on-demand", "a", 0.11, true),

@@ -13,7 +13,7 @@ use crate::reader::file::SourceFile;
 use crate::reader::yaml::Node;
 use ostler_model::kube::CONVERTED_FROM;
 use serde_json::{Value as Json, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 const FOLLOW_KEY: &str = "follow_node_pools";
@@ -87,12 +87,24 @@ pub(crate) fn merge(root: &Rc<Node>, file: &SourceFile<'_>, node_pools: NodePool
     let following = Following {
         workload: workload.key.into(),
         provider: provider.as_str().into(),
-        accepts_any_scheduler: !workload.key("schedulers").is_set(),
         node_classes: Default::default(),
         scaled_by_karpenter: Default::default(),
+        differences: Vec::new(),
+        pools_with_own_limits: pools_with_own_limits(&workload, &provider),
         source: Default::default(),
     };
     Some(Merged { root, following, warnings })
+}
+
+/// The pools to whose NodePool the file adds `limits`.
+fn pools_with_own_limits(workload: &Cursor<'_>, provider: &str) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for (name, pool) in json_at(&workload.key("pools")).as_object().into_iter().flatten() {
+        if PoolRole::classify(name, pool, provider) == PoolRole::Addition && !pool["limits"].is_null() {
+            names.insert(name.clone());
+        }
+    }
+    names
 }
 
 /// The first Kubernetes workload with `follow_node_pools`. Any further one is reported as an error.

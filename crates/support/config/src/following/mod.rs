@@ -12,7 +12,8 @@ pub(crate) use merge::merge;
 use crate::configuration::{Configuration, Overrides, ProviderConfig};
 use crate::{Diagnostics, Loaded};
 use ostler_catalogue::NodeClass;
-use ostler_model::{ProviderId, WorkloadId};
+use ostler_model::kube::{LimitOrigin, NodePoolDifference};
+use ostler_model::{ProviderId, WorkloadId, WorkloadPolicy};
 use serde_json::Value as Json;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,14 +27,15 @@ pub struct Following {
     pub workload: WorkloadId,
     /// The provider that launches the nodes of the NodePools.
     pub provider: ProviderId,
-    /// Whether the file leaves `schedulers` unset. Like Karpenter, Ostler then launches nodes for the pods of any
-    /// scheduler.
-    pub accepts_any_scheduler: bool,
     /// The node classes, keyed by the JSON text of `template.node_class` in a pool.
     pub node_classes: BTreeMap<String, NodeClass>,
     /// The pools whose NodePools Karpenter still scales, because `ostler handover` has not yet transferred them to
     /// Ostler.
     pub scaled_by_karpenter: BTreeSet<String>,
+    /// See [`NodePoolSettings::differences`].
+    differences: Vec<NodePoolDifference>,
+    /// The pools for which the file sets `limits`, which take precedence over those of the NodePools.
+    pools_with_own_limits: BTreeSet<String>,
     source: Arc<Source>,
 }
 
@@ -53,6 +55,8 @@ pub struct NodePoolSettings {
     pub node_classes: BTreeMap<String, NodeClass>,
     /// Problems with the NodePools. They are added to [`Configuration::warnings`].
     pub warnings: Vec<String>,
+    /// How Ostler treats the NodePools differently from Karpenter.
+    pub differences: Vec<NodePoolDifference>,
 }
 
 /// The NodePools to merge into a file.
@@ -112,9 +116,48 @@ impl Following {
             .filter(|name| followed_pools.contains(name.as_str()))
             .cloned()
             .collect();
-        configuration.following =
-            Some(Self { node_classes: settings.node_classes.clone(), scaled_by_karpenter, ..self.clone() });
+        let limit_origins: BTreeMap<Arc<str>, LimitOrigin> = followed_pools
+            .into_iter()
+            .filter_map(|pool| Some((pool.into(), self.limit_origin(pool, settings)?)))
+            .collect();
+
+        let workload = configuration.workloads.iter_mut().find(|workload| workload.id == self.workload);
+        if let Some(WorkloadPolicy::Kubernetes(policy)) =
+            workload.map(|workload| &mut workload.policy.workload)
+        {
+            policy.limit_origins = limit_origins;
+        }
+        configuration.following = Some(Self {
+            node_classes: settings.node_classes.clone(),
+            scaled_by_karpenter,
+            differences: settings.differences.clone(),
+            ..self.clone()
+        });
         Ok(loaded)
+    }
+
+    /// Where the limits of a followed pool are written. `None` if that is the file.
+    fn limit_origin(&self, pool: &str, settings: &NodePoolSettings) -> Option<LimitOrigin> {
+        if settings.frozen_pools.contains(pool) {
+            Some(LimitOrigin::Missing)
+        } else if self.pools_with_own_limits.contains(pool) {
+            None
+        } else if settings.scaled_by_karpenter.contains(pool) {
+            Some(LimitOrigin::Spec)
+        } else {
+            Some(LimitOrigin::Annotation)
+        }
+    }
+
+    /// The differences for `ostler status`. The general ones help to decide on a switch, so they are left out for the
+    /// NodePools that Ostler already scales.
+    pub fn current_differences(&self) -> Vec<NodePoolDifference> {
+        let mut differences = self.differences.clone();
+        for difference in differences.iter_mut().filter(|difference| difference.is_general) {
+            difference.node_pools.retain(|name| self.scaled_by_karpenter.contains(name));
+        }
+        differences.retain(|difference| !difference.node_pools.is_empty());
+        differences
     }
 
     /// The text of the provider's price table, from `prices` or `prices_file`. `None` if it has neither.

@@ -16,6 +16,7 @@ use crate::configuration::{WorkloadConfig, WorkloadKind};
 use crate::pools::{retries_capacity_errors_periodically, warn_if_minimums_exceed_max};
 use crate::providers::Providers;
 use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
 use crate::{headroom, limits, schedule};
 use ostler_model::kube::{DrainBudget, DrainRules, KubePolicy, PODS, PoolHeadroom};
 use ostler_model::{
@@ -24,6 +25,9 @@ use ostler_model::{
 use settings::{Budget, NodePool};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// The longest `lasts` of a budget with a cron schedule. Each plan searches that far back for the schedule's last start.
+const SCHEDULED_BUDGET_MAX: ostler_model::Millis = ostler_model::Millis::secs(366 * 24 * 3600);
 
 /// Validates the settings of a Kubernetes workload, and converts them. Problems are reported through `cursor`, which
 /// points at the workload's section. A pool whose `requirements` select instance types gets its real offerings later.
@@ -49,9 +53,7 @@ pub(crate) fn build_workload(
     settings.cost.check(&cursor.key("cost"));
     warn_if_minimums_exceed_max(&cursor.key("max_nodes"), settings.max_nodes, &offerings);
     for (name, budget) in &settings.scale_down.budgets.0 {
-        for window in &drain_budget(budget).windows {
-            schedule::check_clock_change(window, &cursor.key("scale_down").key("budgets").key(name));
-        }
+        check_budget(budget, &cursor.key("scale_down").key("budgets").key(name));
     }
 
     let mut policy = Policy {
@@ -180,6 +182,8 @@ fn kube_policy(settings: &Kubernetes) -> KubePolicy {
         },
         repair: settings.repair.to_policy(),
         schedulers: settings.schedulers.clone().unwrap_or(defaults.schedulers),
+        serves_all_schedulers: settings.follow_node_pools && settings.schedulers.is_none(),
+        limit_origins: BTreeMap::new(),
         expendable_below: settings.expendable_below,
         filters_off: settings.filters_off.clone(),
         headroom: settings.pools.0.iter().filter_map(|(name, pool)| pool_headroom(name, pool)).collect(),
@@ -200,10 +204,31 @@ fn pool_headroom(name: &str, pool: &NodePool) -> Option<PoolHeadroom> {
     Some(PoolHeadroom { pool: PoolRef::new(id), shape, count: headroom.count })
 }
 
-/// Converts a disruption budget. One without `days` and `from` gets no window, and so always applies.
+/// Reports the settings of a disruption budget that contradict its `schedule`, and start times that are ambiguous.
+fn check_budget(budget: &Budget, cursor: &Cursor<'_>) {
+    if budget.schedule.is_none() {
+        for window in &drain_budget(budget).windows {
+            schedule::check_clock_change(window, cursor);
+        }
+        return;
+    }
+
+    for setting in ["days", "from"].map(|key| cursor.key(key)).iter().filter(|setting| setting.is_set()) {
+        let message = format!("{setting} is set, but so is `schedule`");
+        setting.error(Code::Conflict, message, "write the days and the time into the cron expression");
+    }
+    if budget.lasts > SCHEDULED_BUDGET_MAX {
+        let lasts = cursor.key("lasts");
+        let message = format!("{lasts} is longer than a year");
+        lasts.error(Code::Conflict, message, "remove `schedule` for a budget that always applies");
+    }
+}
+
+/// Converts a disruption budget. One without `schedule`, `days` and `from` gets no window, and so always applies.
 fn drain_budget(budget: &Budget) -> DrainBudget {
-    let window = schedule::window(&budget.days, budget.from, budget.lasts, budget.time_zone.as_ref());
-    let always_applies = budget.days.is_empty() && budget.from.is_none();
+    let mut window = schedule::window(&budget.days, budget.from, budget.lasts, budget.time_zone.as_ref());
+    window.cron.clone_from(&budget.schedule);
+    let always_applies = budget.schedule.is_none() && budget.days.is_empty() && budget.from.is_none();
     DrainBudget {
         nodes: budget.nodes,
         within: budget.within,

@@ -47,7 +47,7 @@ settings! {
         /// The least time for which a node must have been unneeded, like Karpenter's `consolidateAfter`. The node waits
         /// for the longer of this and Ostler's own wait, which is `empty` or `unneeded`. With this setting, the default
         /// of `unneeded` is 5 minutes.
-        consolidate_after: Option<Millis> [0..=DAY] = ("none");
+        consolidate_after: Option<Millis> [0..=3650 * DAY] = ("none");
         /// Replace nodes with cheaper ones, in addition to removing unneeded nodes.
         consolidate: Option<bool> = ("the workload's");
     }

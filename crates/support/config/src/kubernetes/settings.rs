@@ -16,6 +16,7 @@ use crate::reader::value::{Named, NodeResources, Text, choices, text_values};
 use crate::requirements::{KubeletSettings, RequirementsSetting};
 use crate::schedule::{Day, ScheduleEntry, TimeOfDay};
 use crate::service::{DAY, SECOND};
+use ostler_model::cron::Cron;
 use ostler_model::kube::{DrainReason, Expander, Filter, NodeAllowance, Taint, TaintEffect, WhilePending};
 use ostler_model::time_zone::TimeZone;
 use ostler_model::{FailureClass, Labels, Millis, Price, WorkloadLimits};
@@ -110,7 +111,7 @@ settings! {
         /// Which nodes count as broken, and when to replace them.
         repair: Repair = ("defaults");
         /// Add nodes only for pods of these schedulers.
-        schedulers: Option<BTreeSet<Arc<str>>> = ("`default-scheduler`");
+        schedulers: Option<BTreeSet<Arc<str>>> = ("`default-scheduler`, or all with `follow_node_pools`");
         /// Scheduler plug-ins that your scheduler's profile turns off, such as `PodTopologySpread`.
         filters_off: BTreeSet<Filter> = ("none");
         /// Pods with a lower priority than this never cause a scale-up, and never prevent a scale-down.
@@ -237,9 +238,12 @@ settings! {
         days: BTreeSet<Day> = ("every day");
         /// Apply the limit from this time of day, for as long as `lasts` says.
         from: Option<TimeOfDay> = ("all day");
-        /// How long the limit applies, starting at `from`.
+        /// Apply the limit whenever this cron expression fires, for as long as `lasts` says. Use it instead of `days`
+        /// and `from` for dates, such as `0 0 20 dec *`.
+        schedule: Option<Cron> = ("`days` and `from`");
+        /// How long the limit applies, starting at `from` or `schedule`.
         lasts: Millis = "24h";
-        /// The time zone of `days` and `from`. Daylight saving time applies.
+        /// The time zone of `days`, `from` and `schedule`. Daylight saving time applies.
         time_zone: Option<TimeZone> = ("UTC");
     }
 

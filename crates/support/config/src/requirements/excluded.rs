@@ -9,10 +9,8 @@
 use crate::configuration::OfferingConfig;
 use ostler_catalogue::{CapacityType, Identity};
 use ostler_model::Quantity;
+use ostler_model::kube::EXCLUDED_RESOURCE;
 use std::sync::Arc;
-
-/// The fake resource of an excluded offering. Users see its name if a pod fits no other offering.
-const EXCLUDED_RESOURCE: &str = "excluded-by-nodepool";
 
 /// The instance type, capacity type and zone to assume for an offering whose id does not name them, because the pool
 /// once listed its offerings under names of the user's choice.

@@ -5,7 +5,8 @@
 //! is *expected* if Karpenter adds it to the node by itself.
 
 use ostler_catalogue::{
-    AZURE_LABEL_DOMAIN, GOOGLE_LABEL_DOMAIN, Label, MachineType, Requirement, is_instance_type_label,
+    AWS_LABEL_DOMAINS, AZURE_LABEL_DOMAIN, GOOGLE_LABEL_DOMAIN, Label, MachineType, Requirement,
+    is_instance_type_label,
 };
 use ostler_model::Labels;
 use ostler_model::kube::{ARCH, INSTANCE_TYPE};
@@ -14,8 +15,9 @@ use std::collections::BTreeSet;
 /// The label with the id of an AWS zone, such as `use1-az1`. Unlike its name, the id is the same in all accounts.
 pub(super) const ZONE_ID: &str = "topology.k8s.aws/zone-id";
 
-/// The AWS labels that a NodeClaim requests, without the prefix `DOMAIN/instance-`.
-const REQUESTED_ON_AWS: [&str; 11] = [
+/// The AWS labels that a launch requests if only the request would set them, as on simulated nodes. They lack the
+/// prefix `DOMAIN/instance-`.
+const MAIN_AWS_LABELS: [&str; 11] = [
     "category",
     "family",
     "generation",
@@ -84,7 +86,7 @@ impl TypeLabels {
 
         let Some(domain) = aws_domain else { return labels };
         let full_key = |name: &str| format!("{domain}/instance-{name}");
-        labels.requested.extend(REQUESTED_ON_AWS.map(full_key));
+        labels.requested.extend(MAIN_AWS_LABELS.map(full_key));
         labels.expected.extend(EXPECTED_ON_AWS.map(full_key));
 
         // Tenancy does not depend on the instance type. Assume `default` unless the requirements exclude it.
@@ -106,6 +108,15 @@ impl TypeLabels {
         else {
             return self;
         };
+
+        // On AWS, Karpenter sets these labels from the instance type. Requiring them too would only add a way to fail,
+        // because its releases disagree on some values, such as the accelerator of `trn1`.
+        if AWS_LABEL_DOMAINS.contains(&group) {
+            for key in MAIN_AWS_LABELS.map(|name| format!("{group}/instance-{name}")) {
+                self.requested.remove(&key);
+                self.expected.insert(key);
+            }
+        }
 
         // Karpenter records the node class in a label such as `karpenter.k8s.aws/ec2nodeclass: default`.
         self.fixed.insert(format!("{group}/{}", kind.to_lowercase()).into(), name.into());

@@ -171,6 +171,7 @@ impl PoolRequirements {
     pub(super) fn narrowed_query(&self, provider_data: &Prices, class: &NodeClass) -> CatalogueQuery {
         // `reach` is the set of zones in which the pool can launch, or `None` for any zone.
         let mut query = CatalogueQuery { reach: self.subnet_zones(provider_data), ..self.query.clone() };
+        query.class_zones = self.class_zones(class);
         // Only a preference: a requirement would also remove the nodes whose image is no longer in the node class.
         if !class.architectures.is_empty() {
             let architectures = class.architectures.iter().map(String::as_str);
@@ -199,15 +200,18 @@ impl PoolRequirements {
             return BTreeSet::new();
         }
 
-        // The zones of the node class are unknown, and the cluster may use only some of them. So also let Karpenter
+        // If the zones of the node class are unknown, the cluster may use only some of them. So also let Karpenter
         // choose.
-        if class.zones.is_empty() {
-            return cluster_zones.iter().cloned().chain([String::new()]).collect();
-        }
+        self.class_zones(class)
+            .unwrap_or_else(|| cluster_zones.iter().cloned().chain([String::new()]).collect())
+    }
 
+    /// The zones of the node class's subnets whose ids meet the requirements. `None` if the class shows no subnets.
+    fn class_zones(&self, class: &NodeClass) -> Option<BTreeSet<String>> {
         let is_allowed =
             |id: &String| ostler_catalogue::requirements_allow(&self.query.requirements, ZONE_ID, id);
-        class.zones.iter().filter(|&zone| class.zone_ids.get(zone).is_none_or(is_allowed)).cloned().collect()
+        let allowed = class.zones.iter().filter(|&zone| class.zone_ids.get(zone).is_none_or(is_allowed));
+        (!class.zones.is_empty()).then(|| allowed.cloned().collect())
     }
 
     /// The zones of the pool's subnets. `None` until the provider has reported any.

@@ -50,7 +50,8 @@ impl Load {
 
     fn count_pod(&mut self, pod: &PodFacts) {
         // DaemonSet pods and mirror pods do not keep a node busy.
-        if pod.owner.as_ref().is_some_and(|owner| matches!(&*owner.kind, "DaemonSet" | "Node")) {
+        let is_daemon = pod.owner.as_ref().is_some_and(|owner| matches!(&*owner.kind, "DaemonSet" | "Node"));
+        if is_daemon || pod.eviction.counts_as_daemon {
             return;
         }
         self.workload_pods += 1;

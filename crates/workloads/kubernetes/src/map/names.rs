@@ -47,6 +47,8 @@ pub(crate) const SURGE: &[&str] = &["ostler.dev/surge"];
 /// Pod annotation: whether the pod may be evicted. The value is `true`, `false` or `on-completion`.
 pub(crate) const SAFE_TO_EVICT: &[&str] =
     &["ostler.dev/safe-to-evict", "cluster-autoscaler.kubernetes.io/safe-to-evict"];
+/// Pod annotation: if `true`, the pod counts as a DaemonSet pod, whatever its owner is.
+pub(crate) const DAEMON_SET_POD: &[&str] = &["cluster-autoscaler.kubernetes.io/daemonset-pod"];
 /// Pod annotation: if `true`, this DaemonSet pod is evicted before its machine is terminated.
 pub(crate) const EVICT_DAEMON_SET_POD: &[&str] =
     &["ostler.dev/enable-ds-eviction", "cluster-autoscaler.kubernetes.io/enable-ds-eviction"];

@@ -4,8 +4,8 @@ use super::affinity::{host_ports, set_affinity, spread_constraints, tolerations}
 use super::devices::{ResourceClaimRef, device_claims};
 use super::moves::{self, SurgeFacts, user_annotation};
 use super::names::{
-    CONSUME_PROVISIONING_REQUEST, DISRUPTION_WINDOW, DO_NOT_DISRUPT, EVICT_DAEMON_SET_POD, NO_SCALE_UP,
-    SAFE_TO_EVICT, SAFE_VOLUMES, SCALE_UP_DELAY,
+    CONSUME_PROVISIONING_REQUEST, DAEMON_SET_POD, DISRUPTION_WINDOW, DO_NOT_DISRUPT, EVICT_DAEMON_SET_POD,
+    NO_SCALE_UP, SAFE_TO_EVICT, SAFE_VOLUMES, SCALE_UP_DELAY,
 };
 use super::requests::effective_requests;
 use super::{
@@ -111,7 +111,8 @@ pub fn parse_pod(object: Value, release: Release) -> Result<Option<PodFacts>, St
 
     let node = spec.node_name.as_deref().filter(|node| !node.is_empty()).map(NodeId::from);
     let owner = owner(&metadata, node.as_ref());
-    let is_daemon_set_pod = owner.as_ref().is_some_and(|owner| &*owner.kind == "DaemonSet");
+    let is_daemon_set_pod = owner.as_ref().is_some_and(|owner| &*owner.kind == "DaemonSet")
+        || annotation(&metadata, DAEMON_SET_POD) == Some("true");
     let created_at = creation_time(&metadata);
     let started_at = status.and_then(|status| to_timestamp(status.start_time.as_ref())).unwrap_or(created_at);
     let mut conditions = status.iter().flat_map(|status| status.conditions.iter().flatten());
@@ -142,7 +143,7 @@ pub fn parse_pod(object: Value, release: Release) -> Result<Option<PodFacts>, St
         claims: volume_claims(&spec, &name),
         devices: device_claims(&spec, status),
         provisioning_request: annotation(&metadata, CONSUME_PROVISIONING_REQUEST).map(Arc::from),
-        hold_reason: declared_hold_reason(&metadata, &spec).or_else(|| scheduler_hold_reason(status?)),
+        hold_reason: declared_hold_reason(&metadata, &spec).or_else(|| scheduler_hold_reason(&spec, status)),
         wants_daemon_eviction: annotation(&metadata, EVICT_DAEMON_SET_POD) == Some("true")
             && is_daemon_set_pod,
         surge: moves::surge_facts(&metadata, owner.as_ref()),
@@ -272,15 +273,23 @@ fn declared_hold_reason(meta: &ObjectMeta, spec: &core::PodSpec) -> Option<Arc<s
 
 /// Describes why the scheduler holds the pod back, if a new node would not help. Only the reason `Unschedulable` means
 /// that a node is missing. YuniKorn, for example, reports another one for an exhausted quota.
-fn scheduler_hold_reason(status: &core::PodStatus) -> Option<Arc<str>> {
-    let conditions = status.conditions.as_ref()?;
-    let unscheduled = conditions
-        .iter()
-        .find(|condition| condition.type_ == "PodScheduled" && condition.status == "False")?;
+fn scheduler_hold_reason(spec: &core::PodSpec, status: Option<&core::PodStatus>) -> Option<Arc<str>> {
+    let mut conditions = status.iter().flat_map(|status| status.conditions.iter().flatten());
+    let unscheduled =
+        conditions.find(|condition| condition.type_ == "PodScheduled" && condition.status == "False");
+    let reason = unscheduled.and_then(|condition| condition.reason.as_deref()).unwrap_or_default();
+    let scheduler =
+        spec.scheduler_name.as_deref().filter(|name| !name.is_empty()).unwrap_or(DEFAULT_SCHEDULER);
+    let is_bound = spec.node_name.as_ref().is_some_and(|node| !node.is_empty());
 
-    // `SchedulingGated` stays for a moment after the last gate is removed.
-    match unscheduled.reason.as_deref()? {
-        "" | "Unschedulable" | "SchedulingGated" => None,
+    match reason {
+        "Unschedulable" => None,
+        // The scheduler has not tried the pod yet. `SchedulingGated` stays for a moment after the last gate is removed.
+        // Ostler can predict the default scheduler's answer, but another one may have machines of its own, like Fargate.
+        "" | "SchedulingGated" if scheduler == DEFAULT_SCHEDULER || is_bound => None,
+        "" | "SchedulingGated" => {
+            Some(format!("its scheduler {scheduler} has not called it unschedulable").into())
+        }
         reason => Some(format!("its scheduler holds it back with the reason {reason}").into()),
     }
 }
@@ -335,6 +344,7 @@ fn eviction_rules(meta: &ObjectMeta, spec: &core::PodSpec, started_at: Timestamp
         runs_once: spec.restart_policy.as_deref().is_some_and(|policy| policy != "Always"),
         grace: grace_secs.map_or(DEFAULT_GRACE_PERIOD, Millis::secs),
         ray_worker: moves::ray_worker(meta),
+        counts_as_daemon: annotation(meta, DAEMON_SET_POD) == Some("true"),
         ..Eviction::default()
     }
 }

@@ -5,7 +5,7 @@ mod controllers;
 mod server;
 mod store;
 
-pub(super) use store::merge;
+pub(crate) use store::merge;
 
 use parking_lot::Mutex;
 use serde_json::json;

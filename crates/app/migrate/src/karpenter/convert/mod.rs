@@ -1,7 +1,7 @@
 //! Converts Karpenter's NodePools to an `ostler.yaml`. Only [`node_pools`] and [`objects`] call the API server.
 //!
-//! A setting without an exact counterpart is converted in the way that removes fewer nodes, and gets a note for the
-//! user.
+//! Each setting keeps its meaning wherever Ostler has a counterpart. The [`differences`] list those that have none, and
+//! the converter adds notes about what it does not know, such as a new field.
 
 mod budget;
 mod kubelet;
@@ -13,9 +13,12 @@ pub(crate) mod requirement;
 mod tests;
 mod types;
 
+pub(crate) use budget::unreadable_schedule;
 pub(crate) use pool::{NODES_MAX, is_cloud_label};
 pub use types::InstanceTypes;
 
+use super::differences::{self, Differences};
+use super::installation::{self, Installation};
 use crate::common::convert::{Converted, InvalidObject, parse_seconds};
 use crate::common::survey::PodSurvey;
 use k8s_openapi::api::core::v1::Node;
@@ -41,6 +44,21 @@ const KNOWN_FIELDS: [(&str, &[&str]); 5] = [
         &["nodeClassRef", "requirements", "taints", "startupTaints", "expireAfter", "terminationGracePeriod"],
     ),
 ];
+/// The node conditions, other than `Ready`, for which each of Karpenter's providers replaces a node with the feature gate
+/// `NodeRepair`. The key is the API group of the provider's node classes.
+const REPAIR_CONDITIONS: [(&str, &[&str]); 2] = [
+    (
+        "karpenter.k8s.aws",
+        &[
+            "AcceleratedHardwareReady=False",
+            "ContainerRuntimeReady=False",
+            "KernelReady=False",
+            "NetworkingReady=False",
+            "StorageReady=False",
+        ],
+    ),
+    ("karpenter.kwok.sh", &["KWOKUnhealthy=True"]),
+];
 const HEADER: &str = "\
 # Converted from Karpenter's NodePools. Check this file with `ostler check --live`, and try it with `ostler savings -f`.
 # docs/providers/karpenter.md shows how to switch with `ostler handover`, and how to go back.
@@ -49,10 +67,9 @@ const HEADER: &str = "\
 /// Lists all NodePools as JSON.
 ///
 /// # Errors
-/// There is no connection, no Karpenter, or no permission.
-pub async fn node_pools(connection: &Connection) -> Result<Vec<Value>, KubeError> {
-    let found =
-        ostler_provider_nodeclaims::node_pool::api(connection.client()?).list(&ListParams::default()).await;
+/// There is no Karpenter, or no permission.
+pub async fn node_pools(client: &kube::Client) -> Result<Vec<Value>, KubeError> {
+    let found = ostler_provider_nodeclaims::node_pool::api(client.clone()).list(&ListParams::default()).await;
     let found = found
         .map_err(|error| KubeError::new("list the NodePools", &error, "to list nodepools.karpenter.sh"))?;
 
@@ -67,14 +84,14 @@ pub async fn node_pools(connection: &Connection) -> Result<Vec<Value>, KubeError
     Ok(pools)
 }
 
-/// Reads the input of [`configuration`]: all NodePools, their node classes, Karpenter's Service, and the nodes with GPU
-/// time slicing. Only the NodePools are required; other objects that cannot be read are left out.
+/// Reads the input of [`configuration`]: all NodePools, their node classes, Karpenter's Service and pods, the NodeOverlays,
+/// and the nodes with GPU time slicing. Only the NodePools are required; other objects that cannot be read are left out.
 ///
 /// # Errors
-/// As for [`node_pools`].
+/// There is no connection, no Karpenter, or no permission.
 pub async fn objects(connection: &Connection) -> Result<Vec<Value>, KubeError> {
-    let mut objects = node_pools(connection).await?;
     let client = connection.client()?;
+    let mut objects = node_pools(&client).await?;
 
     let classes = objects.iter().map(|pool| &pool["spec"]["template"]["spec"]["nodeClassRef"]);
     let classes: BTreeSet<_> = classes.filter_map(|class| NodeClass::deserialize(class).ok()).collect();
@@ -85,6 +102,7 @@ pub async fn objects(connection: &Connection) -> Result<Vec<Value>, KubeError> {
     }
 
     objects.extend(crate::karpenter::service::find(&client).await.ok().flatten());
+    objects.extend(installation::list_objects(&client).await.unwrap_or_default());
     let time_sliced = Api::<Node>::all(client).list(&ListParams::default().labels(GPU_REPLICAS)).await;
     objects.extend(time_sliced.into_iter().flatten().map(|node| json!(node)));
     Ok(objects)
@@ -101,36 +119,31 @@ pub fn configuration(
 ) -> Result<Option<Converted>, InvalidObject> {
     let mut pools = Map::new();
     let mut budgets = Vec::new();
-    let mut notes = Vec::new();
     let mut are_types_built_in = true;
+    let installation = Installation::from_objects(objects);
+    let mut pool_notes = Differences::default();
     for (index, object) in objects.iter().enumerate() {
-        if !text(&object["apiVersion"]).starts_with("karpenter.sh/") {
+        let is_node_pool = matches!(object["kind"].as_str(), Some("NodePool" | "Provisioner"));
+        if !is_node_pool || !text(&object["apiVersion"]).starts_with("karpenter.sh/") {
             continue;
         }
-        let mut source = Source { index, object, is_followed: false, notes: &mut notes };
-        match object["kind"].as_str() {
-            Some("NodePool" | "Provisioner") => source.check(&pools)?,
-            Some("NodeOverlay") => {
-                source.note(
-                    "it is left out. Use `discounts` or `prices` of the provider, and `resources` of a pool",
-                );
-                continue;
-            }
-            _ => continue,
-        }
 
+        let mut source = Source::new(index, object, &installation);
+        source.check(&pools)?;
         let pool_budgets = budget::convert(&mut source)?;
         let pool = pool::convert(&mut source, types, objects)?;
         are_types_built_in &= offerings::is_on_aws(object);
-        // A pool that never removes nodes needs no budgets.
-        if pool["scale_down"]["enabled"] != false {
-            budgets.push((name(object).to_owned(), pool_budgets));
+        for note in source.notes.into_iter().chain(differences::notes(object, &installation)) {
+            pool_notes.add_note(object, &note);
         }
+        budgets.push((name(object).to_owned(), pool_budgets));
         pools.insert(name(object).to_owned(), pool);
     }
     if pools.is_empty() {
         return Ok(None);
     }
+
+    let mut notes = Vec::from_iter(pool_notes.into_vec().iter().map(ToString::to_string));
 
     // Warn about workloads that select a NodePool whose label no pool has.
     let served = pools
@@ -140,9 +153,10 @@ pub fn configuration(
         notes.push(format!("Workloads: {warning}"));
     }
 
-    let mut workload = build_workload(pools, &budgets);
+    let mut workload = build_workload(pools, &budgets, &installation);
     pods.add_schedulers(&mut workload, &mut notes);
     notes.push("Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`".to_owned());
+    notes.push("Nodes that have drifted from their NodePool are renewed only with `replace_outdated`, also if they did so before the switch".to_owned());
 
     let mut settings = String::from("workloads:\n  cluster:\n");
     write_settings(&mut settings, &workload, 4);
@@ -151,7 +165,17 @@ pub fn configuration(
 }
 
 /// Builds the workload's section of the configuration from the pools, and the budgets of each pool by its name.
-pub(crate) fn build_workload(pools: Map<String, Value>, budgets: &[(String, Vec<Value>)]) -> Value {
+pub(crate) fn build_workload(
+    pools: Map<String, Value>,
+    budgets: &[(String, Vec<Value>)],
+    installation: &Installation,
+) -> Value {
+    let mut conditions: BTreeSet<&str> = BTreeSet::new();
+    for (group, of_cloud) in REPAIR_CONDITIONS {
+        if pools.values().any(|pool| pool["template"]["node_class"]["group"] == group) {
+            conditions.extend(of_cloud);
+        }
+    }
     let has_weight = pools.values().any(|pool| !pool["priority"].is_null());
     let mut workload = json!({
         "kind": "kubernetes",
@@ -160,6 +184,10 @@ pub(crate) fn build_workload(pools: Map<String, Value>, budgets: &[(String, Vec<
         "buy_for_preferences": true,
         "pools": pools,
     });
+    // Ostler's nodes have `do-not-repair`, so Ostler must take over the repairs that Karpenter has done so far.
+    if installation.node_repair == Some(true) && !conditions.is_empty() {
+        workload["repair"]["conditions"] = json!(conditions);
+    }
     let budgets = budget::workload_section(budgets);
     // Karpenter moves pods whatever volumes they have.
     workload["scale_down"]["local_storage"] = true.into();
@@ -175,6 +203,8 @@ pub(crate) struct ConvertedNodePool {
     pub(crate) pool: Value,
     /// The pool's entries in `scale_down.budgets`.
     pub(crate) budgets: Vec<Value>,
+    /// What could not be converted, apart from the known [`differences`].
+    pub(crate) notes: Vec<String>,
 }
 
 /// Converts one NodePool for `follow_node_pools`, with which the daemon converts a NodePool again whenever it changes.
@@ -184,11 +214,11 @@ pub(crate) fn convert_followed(
     node_pool: &Value,
     objects: &[Value],
     table: Option<&str>,
-    notes: &mut Vec<String>,
+    installation: &Installation,
 ) -> Result<ConvertedNodePool, String> {
     let types =
         table.map(|text| InstanceTypes::from_provider(text, offerings::is_on_aws(node_pool))).transpose()?;
-    let mut source = Source { index: 0, object: node_pool, is_followed: true, notes };
+    let mut source = Source { is_followed: true, ..Source::new(0, node_pool, installation) };
 
     // The caller's warning already names the NodePool.
     let prefix = format!("NodePool {}: ", name(node_pool));
@@ -198,7 +228,21 @@ pub(crate) fn convert_followed(
     let budgets = budget::convert(&mut source).map_err(without_name)?;
     let mut pool = pool::convert(&mut source, types.as_ref(), objects).map_err(without_name)?;
     pool["template"]["node_pool"]["followed"] = true.into();
-    Ok(ConvertedNodePool { pool, budgets })
+    Ok(ConvertedNodePool { pool, budgets, notes: source.notes })
+}
+
+/// The notes of a conversion that depend only on the NodePool itself, such as those about unknown fields.
+pub(crate) fn notes_on_fields(node_pool: &Value) -> Vec<String> {
+    // The items of a list may lack their type.
+    let mut node_pool = node_pool.clone();
+    node_pool["apiVersion"] = "karpenter.sh/v1".into();
+
+    let installation = Installation::default();
+    let mut source = Source::new(0, &node_pool, &installation);
+    if let Err(invalid) = source.check(&Map::new()).and_then(|()| budget::convert(&mut source)) {
+        source.note(&invalid.message);
+    }
+    source.notes
 }
 
 /// The object that is being converted, with accessors that name its fields by JSON pointers.
@@ -209,10 +253,16 @@ struct Source<'a> {
     /// Whether the daemon converts the NodePool again on each change (`follow_node_pools`), instead of once for a file.
     /// The result then replaces earlier settings while the pool has nodes.
     is_followed: bool,
-    notes: &'a mut Vec<String>,
+    installation: &'a Installation,
+    /// The remarks for the user so far. Each follows the name of the NodePool.
+    notes: Vec<String>,
 }
 
 impl<'a> Source<'a> {
+    const fn new(index: usize, object: &'a Value, installation: &'a Installation) -> Self {
+        Self { index, object, is_followed: false, installation, notes: Vec::new() }
+    }
+
     /// The value of a field, or `null` if it is missing.
     fn at(&self, field: &str) -> &'a Value {
         self.object.pointer(field).unwrap_or(&Value::Null)
@@ -225,7 +275,7 @@ impl<'a> Source<'a> {
 
     /// Adds a note about this object for the user.
     fn note(&mut self, what: &str) {
-        self.notes.push(format!("{} {}: {what}", text(&self.object["kind"]), name(self.object)));
+        self.notes.push(what.to_owned());
     }
 
     /// The items of a list field, each with its JSON pointer. A missing field has no items.

@@ -110,7 +110,9 @@ pub(super) fn find_offerings(
     if table.is_some() && !is_restricted && !is_on_azure {
         requirements.push(Requirement::new(INSTANCE_TYPE, Operator::In, names));
     }
-    note_missing_data(source, &candidates, table.is_some());
+    // A following Ostler has no `--instance-types`, and needs no advice on it.
+    let is_from_flag = table.is_some() && !source.is_followed;
+    note_missing_data(source, &candidates, is_from_flag);
     candidates
 }
 

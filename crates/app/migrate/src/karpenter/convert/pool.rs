@@ -32,6 +32,8 @@ pub(crate) const NODES_MAX: u64 = 5000;
 const CLOUD_LABELS: [&str; 3] = ["eks.amazonaws.com/", "kubernetes.azure.com/", "topology.k8s.aws/"];
 /// A day in seconds.
 const DAY: u64 = 24 * 3600;
+/// The longest `max_age` and `consolidate_after`, in seconds.
+const DURATION_MAX: u64 = 3650 * DAY;
 
 /// Returns the pool's section. `objects` may contain the NodePool's node class and nodes.
 pub(super) fn convert(
@@ -50,7 +52,7 @@ pub(super) fn convert(
     // has added a note, that note is the reason.
     if source.is_followed && candidates.is_empty() {
         let why = if source.notes.len() > earlier_notes {
-            source.notes.last().and_then(|note| note.split_once(": ")).map_or("", |(_, why)| why)
+            source.notes.last().map_or("", String::as_str)
         } else {
             "no instance types of this cloud are known; set `prices` of the provider"
         };
@@ -73,7 +75,8 @@ pub(super) fn convert(
 
     if let Some(weight) = source.count("/spec/weight")? {
         pool["priority"] = weight.into();
-        if !pool["limits"].is_null() {
+        // This is advice for a file, and no difference from Karpenter.
+        if !pool["limits"].is_null() && !source.is_followed {
             source.note("it has a weight and a limit. If these stand for a Savings Plan or Reserved Instances, add `prepaid: true`; see docs/guides/machines.md");
         }
     }
@@ -237,10 +240,11 @@ fn set_size(
         if max > replicas {
             pool["renewal_room"] = (max - replicas).into();
         }
-        source.note("it is static, so `handover --in-place` leaves it to Karpenter. Ostler launches nothing for it while Karpenter runs it");
-        source.note(
-            "its replicas all come from the cheapest offering. To spread them, make a pool for each zone",
-        );
+        if !source.is_followed {
+            source.note(
+                "its replicas all come from the cheapest offering. To spread them, make a pool for each zone",
+            );
+        }
     }
     Ok(())
 }
@@ -265,7 +269,7 @@ fn template(source: &mut Source<'_>) -> Result<Value, InvalidObject> {
             template["node_pool"][setting] = text(value).into();
         }
     }
-    if node_pool::forbids(source.object, "Drifted") {
+    if node_pool::keeps_drifted_nodes(source.object) {
         template["node_pool"]["renew_drifted"] = false.into();
     }
 
@@ -290,62 +294,36 @@ fn seconds_or_never(source: &Source<'_>, field: &str, default: u64) -> Result<Op
     Ok(Some(source.seconds(field, value)?.unwrap_or(default)))
 }
 
-/// Sets `scale_down` and `max_age`, and `drain_first` for a static pool without room for a replacement. A setting
-/// without an exact counterpart is converted so that fewer nodes are removed.
+/// Sets `scale_down` and `max_age`, and `drain_first` for a static pool without room for a replacement.
 fn set_scale_down(source: &mut Source<'_>, pool: &mut Value) -> Result<(), InvalidObject> {
     const POLICY: &str = "/spec/disruption/consolidationPolicy";
     let consolidate_after = seconds_or_never(source, "/spec/disruption/consolidateAfter", 0)?;
     let expire_after = seconds_or_never(source, "/spec/template/spec/expireAfter", 30 * DAY)?;
-    // `set_size` sets `min` only for a static NodePool.
-    let is_static = !pool["min"].is_null();
-    let empty_only = match source.at(POLICY).as_str() {
-        Some("WhenEmpty") => true,
-        Some("WhenEmptyOrUnderutilized") | None => false,
-        Some("Balanced") => {
-            source.note("Ostler has no policy `Balanced`. It consolidates; `cost.per_move` and `scale_down.min_saving` make it more careful");
-            false
-        }
-        Some(_) => {
-            return Err(source.invalid(POLICY, "must be WhenEmpty, WhenEmptyOrUnderutilized or Balanced"));
-        }
-    };
-    let keeps_nonempty_nodes = empty_only || is_static || node_pool::forbids(source.object, "Underutilized");
-
-    // Disable scale-down if Karpenter never removes the nodes, or if Ostler could only remove them too eagerly.
-    let is_too_long =
-        !is_static && consolidate_after.is_some_and(|consolidate_after| consolidate_after > DAY);
-    if is_too_long {
-        source.note("`scale_down.consolidate_after` is at most a day, less than its `consolidateAfter`, so its nodes are never removed");
-    } else if !keeps_nonempty_nodes
-        && consolidate_after.is_some()
-        && node_pool::forbids(source.object, "Empty")
-    {
-        source.note(
-            "Ostler cannot keep empty nodes while it removes underused ones, so its nodes are never removed",
-        );
+    if !matches!(
+        source.at(POLICY).as_str(),
+        None | Some("WhenEmpty" | "WhenEmptyOrUnderutilized" | "Balanced")
+    ) {
+        return Err(source.invalid(POLICY, "must be WhenEmpty, WhenEmptyOrUnderutilized or Balanced"));
     }
-    // `keeps_nodes` means that Karpenter does not even remove the NodePool's empty nodes.
-    if is_too_long || node_pool::keeps_nodes(source.object) {
+
+    // Budgets that are not known may forbid anything.
+    if node_pool::budgets(source.object).is_err() {
         pool["scale_down"] = json!({ "enabled": false });
-        if let Some(expire_after) = expire_after {
-            source.note(&format!(
-                "its nodes are never removed, so they do not expire after {}",
-                text(&format_duration(expire_after))
-            ));
-        }
         return Ok(());
     }
 
-    if !is_static {
-        pool["scale_down"]["consolidate_after"] = format_duration(consolidate_after.unwrap_or_default());
+    // `budget.rs` converts `consolidateAfter: Never`.
+    let is_static = node_pool::is_static(source.object);
+    if !is_static && let Some(seconds) = consolidate_after {
+        pool["scale_down"]["consolidate_after"] = format_duration(seconds.min(DURATION_MAX));
     }
-    if keeps_nonempty_nodes {
+    if is_static || node_pool::keeps_nodes_with_pods(source.object) {
         pool["scale_down"]["utilization_threshold"] = 0.into();
         pool["scale_down"]["consolidate"] = false.into();
     }
 
     if let Some(expire_after) = expire_after {
-        let age = expire_after.clamp(60, 3650 * DAY);
+        let age = expire_after.clamp(60, DURATION_MAX);
         if age != expire_after {
             source.note("`max_age` is between a minute and ten years, so it differs from its `expireAfter`");
         }

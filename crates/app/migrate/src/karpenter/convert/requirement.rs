@@ -6,11 +6,13 @@ use ostler_catalogue::{Operator, Requirement};
 use ostler_kube_client::fields::text;
 use serde_json::{Value, json};
 
-/// Reads and validates the NodePool's requirements. Adds a note for `minValues`, which Ostler does not support.
-pub(super) fn read(source: &mut Source<'_>) -> Result<Vec<Requirement>, InvalidObject> {
+/// Reads and validates the NodePool's requirements.
+pub(super) fn read(source: &Source<'_>) -> Result<Vec<Requirement>, InvalidObject> {
     let mut requirements = Vec::new();
     for (pointer, item) in source.list("/spec/template/spec/requirements")? {
-        let key = item["key"].as_str().ok_or_else(|| source.invalid(&pointer, "has no `key`"))?;
+        if !item["key"].is_string() {
+            return Err(source.invalid(&pointer, "has no `key`"));
+        }
         // Called only to check that `values` is a list.
         source.list(&format!("{pointer}/values"))?;
         let Some(requirement) = parse(item) else {
@@ -21,9 +23,6 @@ pub(super) fn read(source: &mut Source<'_>) -> Result<Vec<Requirement>, InvalidO
         if let Some(wanted) = requirement.expected_values() {
             let problem = format!("must have {wanted} for `{}`", requirement.operator.name());
             return Err(source.invalid(&format!("{pointer}/values"), &problem));
-        }
-        if !item["minValues"].is_null() {
-            source.note(&format!("`minValues` of {key} is left out. Ostler names the cheapest offerings, and tries others if they are refused"));
         }
         requirements.push(requirement);
     }

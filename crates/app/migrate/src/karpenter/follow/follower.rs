@@ -11,9 +11,11 @@
 use super::reader::{ClassLookup, Fleet, Observation, class_reference};
 use super::saved_settings::{SavedSettings, State, ValidSettings};
 use crate::karpenter::convert::{self, ConvertedNodePool, convert_followed};
+use crate::karpenter::differences::Differences;
+use crate::karpenter::installation::Installation;
 use ostler_config::{Configuration, Diagnostics, NodePoolSettings, Severity};
 use ostler_kube_client::fields::{name, text};
-use ostler_model::kube::{CONVERTED_FROM, NODE_POOL, label_value};
+use ostler_model::kube::{CONVERTED_FROM, NODE_POOL, NodePoolDifference, label_value};
 use ostler_model::{Millis, Timestamp, pluralize};
 use ostler_provider_nodeclaims::{node_class, node_pool};
 use serde_json::{Map, Value, json};
@@ -42,6 +44,10 @@ pub struct Follower {
     prices_url: Option<String>,
     /// The status of each node class, by the JSON text of its `nodeClassRef`.
     node_classes: BTreeMap<String, ostler_catalogue::NodeClass>,
+    /// Karpenter's settings, from the last successful listing.
+    installation: Installation,
+    /// How Ostler treats the NodePools of that listing differently from Karpenter.
+    differences: Vec<NodePoolDifference>,
 }
 
 /// The last attempt to convert a NodePool.
@@ -53,6 +59,8 @@ struct Attempt {
     error: Option<String>,
     /// Why the NodePool's budgets are not known, if they are not.
     unknown_budgets: Option<String>,
+    /// What the converter had to leave out.
+    notes: Vec<String>,
 }
 
 impl Follower {
@@ -67,6 +75,8 @@ impl Follower {
             fleets: BTreeMap::new(),
             prices_url: None,
             node_classes: BTreeMap::new(),
+            installation: Installation::default(),
+            differences: Vec::new(),
         }
     }
 
@@ -92,31 +102,40 @@ impl Follower {
             || self.fleets_without_settings().next().is_some()
     }
 
-    /// Applies an observation. Returns the converter's notes on the NodePools that have changed.
-    pub fn update(&mut self, observation: &Observation, now: Timestamp) -> Vec<String> {
+    /// Applies an observation.
+    pub fn update(&mut self, observation: &Observation, now: Timestamp) {
         self.listing_error = observation.failure().map(str::to_owned);
         self.prices_url = observation.prices_url.clone();
         if let Some(fleets) = &observation.fleets {
             self.fleets = fleets.clone();
         }
-        let Ok(node_pools) = &observation.node_pools else { return Vec::new() };
+        let Ok(node_pools) = &observation.node_pools else { return };
+        self.installation = observation.installation.clone();
 
         // Convert the NodePools whose inputs have changed since the last listing.
         let mut earlier = self.listed.take().unwrap_or_default();
         let mut listed = BTreeMap::new();
-        let mut notes = Vec::new();
+        let mut differences = Differences::default();
         for node_pool in node_pools.iter().filter(|node_pool| state(node_pool) != State::Deleted) {
             let input = conversion_input(node_pool, observation);
             let attempt = match earlier.remove(name(node_pool)) {
                 Some(attempt) if attempt.input == input => attempt,
-                _ => Attempt {
-                    error: self.convert(node_pool, observation, now, &mut notes).err(),
-                    unknown_budgets: node_pool::budgets(node_pool).err(),
-                    input,
-                },
+                _ => {
+                    let converted = self.convert(node_pool, observation, now);
+                    Attempt {
+                        error: converted.as_ref().err().cloned(),
+                        unknown_budgets: node_pool::budgets(node_pool)
+                            .err()
+                            .or_else(|| schedule_error(node_pool)),
+                        notes: converted.unwrap_or_default(),
+                        input,
+                    }
+                }
             };
+            differences.add(node_pool, &self.installation, &attempt.notes);
             listed.insert(name(node_pool).to_owned(), attempt);
         }
+        self.differences = differences.into_vec();
 
         // A node class that cannot be read now keeps its earlier status, as long as a NodePool refers to it.
         for (key, class) in &observation.classes {
@@ -132,19 +151,17 @@ impl Follower {
         }
         self.forget_deleted(&listed, observation, now);
         self.listed = Some(listed);
-        notes
     }
 
     /// Converts a NodePool, and remembers the result as its last valid settings. After an error, those are unchanged.
-    /// The converter's warnings for the user are appended to `notes`.
+    /// Returns the converter's notes.
     fn convert(
         &mut self,
         node_pool: &Value,
         observation: &Observation,
         now: Timestamp,
-        notes: &mut Vec<String>,
-    ) -> Result<(), String> {
-        let Some(following) = &self.file.following else { return Ok(()) };
+    ) -> Result<Vec<String>, String> {
+        let Some(following) = &self.file.following else { return Ok(Vec::new()) };
         let name = name(node_pool);
         let reference = class_reference(node_pool);
         let last = self.saved_settings.0.get(name);
@@ -159,6 +176,12 @@ impl Follower {
         // disabled.
         if !node_pool::budgets_may_be_overwritten(node_pool) {
             node_pool::budgets(node_pool)?;
+        }
+        // Without earlier settings, such a NodePool gets nodes and keeps all of them, as it does under Karpenter.
+        if last.is_some()
+            && let Some(why) = schedule_error(node_pool)
+        {
+            return Err(why);
         }
 
         let class_error =
@@ -176,9 +199,8 @@ impl Follower {
 
         let has_class = class.is_some();
         let objects: Vec<Value> = class.into_iter().chain(observation.nodes.iter().cloned()).collect();
-        let mut new_notes = Vec::new();
-        let ConvertedNodePool { mut pool, budgets } =
-            convert_followed(node_pool, &objects, following.price_table(&self.file), &mut new_notes)?;
+        let ConvertedNodePool { mut pool, budgets, notes } =
+            convert_followed(node_pool, &objects, following.price_table(&self.file), &self.installation)?;
 
         let template = node_pool["spec"]["template"].clone();
         let mut changed_at = None;
@@ -199,10 +221,16 @@ impl Follower {
             }
         }
 
+        // Karpenter may not have replaced all drifted nodes before the handover, so that counts as a change too.
+        if changed_at.is_none() && state(node_pool) == State::HandedOver {
+            changed_at = format_time(now);
+        }
+
         // Validate this pool alone with the file, so that an error is attributed to its NodePool.
         let workload = convert::build_workload(
             Map::from_iter([(name.to_owned(), pool.clone())]),
             &[(name.to_owned(), budgets.clone())],
+            &self.installation,
         );
         following
             .load_with(&NodePoolSettings { workload, ..NodePoolSettings::default() })
@@ -212,8 +240,7 @@ impl Follower {
             name.to_owned(),
             ValidSettings { pool, budgets, template, has_class, state: state(node_pool), changed_at },
         );
-        notes.extend(new_notes);
-        Ok(())
+        Ok(notes)
     }
 
     /// Removes the settings of NodePools that were deleted at least [`FORGET_AFTER`] ago, and have no machines left.
@@ -288,7 +315,8 @@ impl Follower {
                 .filter(|name| self.is_deleted(name) || !self.saved_settings.0.contains_key(*name))
                 .cloned()
                 .collect(),
-            workload: convert::build_workload(pools, &budgets),
+            workload: convert::build_workload(pools, &budgets, &self.installation),
+            differences: self.differences.clone(),
             prices_url: self.prices_url.clone(),
             node_classes: self.node_classes.clone(),
             warnings: self
@@ -354,6 +382,13 @@ fn state(node_pool: &Value) -> State {
     if node_pool::is_handed_over(node_pool) { State::HandedOver } else { State::WithKarpenter }
 }
 
+fn schedule_error(node_pool: &Value) -> Option<String> {
+    let schedule = convert::unreadable_schedule(node_pool)?;
+    Some(format!(
+        "the schedule `{schedule}` of a budget is no cron expression such as `0 9 * * mon-fri`, or never fires"
+    ))
+}
+
 /// Everything that the conversion of a NodePool depends on. The status is left out, because it changes with every node.
 fn conversion_input(node_pool: &Value, observation: &Observation) -> Value {
     let class = match observation.classes.get(&class_reference(node_pool).to_string()) {
@@ -366,7 +401,14 @@ fn conversion_input(node_pool: &Value, observation: &Observation) -> Value {
         .iter()
         .map(|node| &node["metadata"]["labels"])
         .filter(|labels| labels[NODE_POOL] == name(node_pool));
-    json!([node_pool["spec"], node_pool["metadata"]["annotations"], class, nodes.collect::<Vec<_>>()])
+    let nodes: Vec<_> = nodes.collect();
+    json!([
+        node_pool["spec"],
+        node_pool["metadata"]["annotations"],
+        class,
+        nodes,
+        observation.installation.node_repair
+    ])
 }
 
 /// A placeholder pool for machines whose NodePool has no known settings. It allows every instance type, so that the

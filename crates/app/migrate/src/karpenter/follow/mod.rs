@@ -4,6 +4,8 @@
 //! that an invalid one keeps its last valid settings while the others are still updated. Only the reader does IO.
 
 mod follower;
+#[cfg(test)]
+mod meaning_tests;
 mod reader;
 mod saved_settings;
 #[cfg(test)]

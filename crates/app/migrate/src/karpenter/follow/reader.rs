@@ -1,7 +1,8 @@
 //! Polls the API server for the NodePools and the other inputs of their conversion: node classes, GPU time slicing,
-//! the URL of Karpenter's prices, and Ostler's own NodeClaims.
+//! Karpenter's settings, the URL of its prices, and Ostler's own NodeClaims.
 
 use crate::karpenter::convert::{self, GPU_REPLICAS};
+use crate::karpenter::installation::{self, Installation};
 use crate::karpenter::service::{self, DEFAULT_METRICS_URL};
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
@@ -16,8 +17,8 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// The interval between searches for Karpenter's Service and for nodes with GPU time slicing, which are costly in a
-/// large cluster.
+/// The interval between searches for Karpenter's Service and pods, and for nodes with GPU time slicing. These are
+/// costly in a large cluster.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(20);
 /// The timeout of each stage of a poll: the NodeClaims, the NodePools, all node classes, and the search.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -32,6 +33,7 @@ pub struct Observation {
     pub(super) classes: BTreeMap<String, ClassLookup>,
     /// The nodes with GPU time slicing, reduced to the labels of their NodePool and slice count, without duplicates.
     pub(super) nodes: Vec<Value>,
+    pub(super) installation: Installation,
     /// The URL of Karpenter's metrics. `None` if Karpenter exports no prices, or no search has finished yet.
     pub(super) prices_url: Option<String>,
     /// Ostler's machines by the name of their NodePool. `None` if this poll did not list them.
@@ -73,7 +75,6 @@ impl Observation {
 /// Polls one cluster, and caches what rarely changes.
 #[expect(missing_debug_implementations, reason = "a client has none")]
 pub struct Reader {
-    connection: Connection,
     client: Client,
     /// The provider's `site` setting, which identifies the NodeClaims of this Ostler installation.
     site: String,
@@ -84,6 +85,8 @@ pub struct Reader {
     searched_at: Option<Instant>,
     /// The nodes with GPU time slicing, from the last successful search.
     time_sliced_nodes: Vec<Value>,
+    /// Karpenter's settings, from the last successful search.
+    installation: Installation,
     /// The URL of Karpenter's metrics, from the last search.
     prices_url: Option<String>,
 }
@@ -93,16 +96,16 @@ impl Reader {
     ///
     /// # Errors
     /// There is no way to connect.
-    pub fn open(connection: Connection, site: String, workload: WorkloadId) -> Result<Self, KubeError> {
+    pub fn open(connection: &Connection, site: String, workload: WorkloadId) -> Result<Self, KubeError> {
         let client = connection.client()?;
         Ok(Self {
-            connection,
             client,
             site,
             workload,
             kinds: BTreeMap::new(),
             searched_at: None,
             time_sliced_nodes: Vec::new(),
+            installation: Installation::default(),
             prices_url: None,
         })
     }
@@ -113,7 +116,7 @@ impl Reader {
     /// The NodeClaims cannot be listed. Any other failure is recorded in the observation.
     pub async fn observe(&mut self, with_fleets: bool) -> Result<Observation, String> {
         let fleets = if with_fleets { Some(with_timeout(self.list_fleets()).await?) } else { None };
-        let listed = async { convert::node_pools(&self.connection).await.map_err(|error| error.to_string()) };
+        let listed = async { convert::node_pools(&self.client).await.map_err(|error| error.to_string()) };
         let node_pools = with_timeout(listed).await;
 
         // Read each distinct node class once. All of them share one deadline.
@@ -147,7 +150,14 @@ impl Reader {
             Err(_) => true,
         };
         let prices_url = if has_prices { self.prices_url.clone() } else { None };
-        Ok(Observation { node_pools, classes, nodes: self.time_sliced_nodes.clone(), prices_url, fleets })
+        Ok(Observation {
+            node_pools,
+            classes,
+            nodes: self.time_sliced_nodes.clone(),
+            installation: self.installation.clone(),
+            prices_url,
+            fleets,
+        })
     }
 
     /// Counts the workload's NodeClaims in each pool that was converted from a NodePool.
@@ -213,12 +223,20 @@ impl Reader {
         Ok(self.kinds.get(&key).cloned())
     }
 
-    /// Updates the URL of Karpenter's metrics and the nodes with GPU time slicing. A failure keeps the earlier results.
+    /// Updates Karpenter's settings, the URL of its metrics, and the nodes with GPU time slicing. A failure keeps the
+    /// earlier results.
     async fn search(&mut self) {
         if let Ok(Some(service)) = service::find(&self.client).await {
             self.prices_url = service::metrics_url(&service);
         } else if self.prices_url.is_none() {
             self.prices_url = Some(DEFAULT_METRICS_URL.to_owned());
+        }
+
+        if let Ok(objects) = installation::list_objects(&self.client).await {
+            // Karpenter may have no pod for a moment, which does not change its feature gates.
+            let earlier_node_repair = self.installation.node_repair;
+            self.installation = Installation::from_objects(&objects);
+            self.installation.node_repair = self.installation.node_repair.or(earlier_node_repair);
         }
 
         let time_sliced = ListParams::default().labels(GPU_REPLICAS).match_any();

@@ -27,8 +27,8 @@ pub(super) struct ValidSettings {
     pub(super) has_class: bool,
     /// The NodePool's state in the last successful listing.
     pub(super) state: State,
-    /// When Ostler last saw the template change, in RFC 3339. `None` if it never has, so that starting to follow a
-    /// NodePool replaces no node.
+    /// When Ostler last saw the template change, or else first saw the NodePool handed over, in RFC 3339. Drifted nodes
+    /// from before that time are replaced.
     pub(super) changed_at: Option<String>,
 }
 

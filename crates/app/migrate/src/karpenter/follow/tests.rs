@@ -12,10 +12,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 const FILE: &str = "workloads: {cluster: {kind: kubernetes, follow_node_pools: true}}\n";
+use crate::karpenter::installation::Installation;
 
 impl Observation {
     /// A cluster that has only these objects.
-    fn from_objects(objects: &[Value]) -> Self {
+    pub(super) fn from_objects(objects: &[Value]) -> Self {
         let of_kind = |kind: &Value| {
             objects.iter().filter(|object| object["kind"] == *kind).cloned().collect::<Vec<_>>()
         };
@@ -33,13 +34,14 @@ impl Observation {
             classes: node_pools.iter().map(class_reference).map(class).collect(),
             node_pools: Ok(node_pools),
             nodes: of_kind(&"Node".into()),
+            installation: Installation::from_objects(objects),
             prices_url: objects.iter().find_map(service::metrics_url),
             fleets: Some(BTreeMap::new()),
         }
     }
 }
 
-fn configuration(file: &Configuration, objects: &[Value]) -> Result<Configuration, String> {
+pub(super) fn configuration(file: &Configuration, objects: &[Value]) -> Result<Configuration, String> {
     let mut follower = Follower::new(file.clone(), SavedSettings::default());
     follower.update(&Observation::from_objects(objects), Timestamp::default());
     follower.configuration()
@@ -52,11 +54,11 @@ fn load(text: &str) -> Result<Configuration, String> {
     loaded.map(|loaded| loaded.configuration).map_err(|mistakes| mistakes.to_string())
 }
 
-fn file(settings: &str) -> Configuration {
+pub(super) fn file(settings: &str) -> Configuration {
     load(&FILE.replace("true}", &format!("true, {settings}}}"))).expect("a valid file")
 }
 
-fn node_pool(name: &str, instance_type: &str) -> Value {
+pub(super) fn node_pool(name: &str, instance_type: &str) -> Value {
     json!({"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "metadata": {"name": name}, "spec": {
         "limits": {"cpu": "100"},
         "disruption": {"consolidateAfter": "5m", "budgets": [{"nodes": "2"}]},
@@ -67,7 +69,7 @@ fn node_pool(name: &str, instance_type: &str) -> Value {
     }})
 }
 
-fn cluster(node_pools: &[Value]) -> Vec<Value> {
+pub(super) fn cluster(node_pools: &[Value]) -> Vec<Value> {
     let class = json!({"kind": "EC2NodeClass", "metadata": {"name": "default"}, "spec": {"kubelet": {"maxPods": 20}}});
     [node_pools, &[class]].concat()
 }
@@ -85,7 +87,7 @@ fn pool<'w>(workload: &'w WorkloadConfig, name: &str) -> &'w Offering {
         .expect("the pool")
 }
 
-fn minute(n: u64) -> Timestamp {
+pub(super) fn minute(n: u64) -> Timestamp {
     Timestamp(n * 60_000)
 }
 
@@ -103,7 +105,14 @@ fn the_offerings_and_budgets_are_those_of_a_converted_file() {
         all.map(|one| (one.id, one.labels, one.resources, one.price, one.pool.limits.clone())).collect()
     };
     assert_eq!(essence(&followed), essence(&converted));
-    assert_eq!((followed.id, followed.policy), (converted.id, converted.policy));
+
+    // Only a following Ostler knows where the limits are written, and can serve schedulers that it has not seen yet.
+    let mut policy = followed.policy;
+    if let ostler_model::WorkloadPolicy::Kubernetes(policy) = &mut policy.workload {
+        assert!(std::mem::take(&mut policy.serves_all_schedulers));
+        policy.limit_origins.clear();
+    }
+    assert_eq!((followed.id, policy), (converted.id, converted.policy));
 }
 
 #[test]

@@ -16,6 +16,7 @@ mod karpenter_check;
 mod old_node;
 mod ostler_check;
 mod pods;
+mod preview;
 mod replacement;
 mod stop;
 mod switch;
@@ -117,18 +118,7 @@ impl Handover {
         report: &dyn Fn(&str),
         interrupt: impl Future<Output = ()>,
     ) -> Result<Outcome, HandoverError> {
-        let client = connection.client()?;
-        let mut run = Run {
-            options: *self,
-            ostler: OstlerClient::new(&client, if self.keep_nodes { Duration::ZERO } else { self.timeout }),
-            selected: NodePoolNames::new(),
-            takes_all_nodes: self.is_to_karpenter && names.is_empty(),
-            claims: Api::all_with(client.clone(), &api_resource()),
-            client,
-            report,
-            outcome: Outcome::default(),
-            deleted: BTreeSet::new(),
-        };
+        let mut run = Run::new(*self, connection.client()?, names, report);
         let interrupt = std::pin::pin!(interrupt);
         match run.hand_over(names, interrupt).await {
             Ok(()) => Ok(run.outcome),
@@ -140,7 +130,24 @@ impl Handover {
     }
 }
 
-impl Run<'_> {
+impl<'a> Run<'a> {
+    fn new(options: Handover, client: Client, names: &NodePoolNames, report: &'a dyn Fn(&str)) -> Self {
+        Self {
+            options,
+            ostler: OstlerClient::new(
+                &client,
+                if options.keep_nodes { Duration::ZERO } else { options.timeout },
+            ),
+            selected: NodePoolNames::new(),
+            takes_all_nodes: options.is_to_karpenter && names.is_empty(),
+            claims: Api::all_with(client.clone(), &api_resource()),
+            client,
+            report,
+            outcome: Outcome::default(),
+            deleted: BTreeSet::new(),
+        }
+    }
+
     /// Runs all steps of the handover, and records their results in `self.outcome`.
     async fn hand_over(
         &mut self,

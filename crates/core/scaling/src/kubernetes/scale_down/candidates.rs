@@ -9,6 +9,7 @@
 use super::affinity_steering::AffinitySteering;
 use super::pool_groups::PoolGroups;
 use super::target_price;
+use super::topology_spread;
 use super::verdict::Verdict;
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
@@ -30,7 +31,7 @@ use crate::markets::SpotMarkets;
 use alloc::boxed::Box;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
-use ostler_model::kube::EvictionBlocker;
+use ostler_model::kube::{DrainBudget, DrainReason, EvictionBlocker};
 use ostler_model::{RemovalCause, Timestamp};
 
 /// What scale-down knows about one machine.
@@ -51,6 +52,9 @@ pub(super) struct Candidate {
     /// still has time on it. Such machines are examined first, so a choice stays for as long as it is possible.
     /// Otherwise similar nodes would take turns at being the unneeded one, and no timer would ever run out.
     pub(super) is_waiting: bool,
+    /// Whether budgets of zero nodes always forbid removing the machine to save money, as for a NodePool with
+    /// `consolidateAfter: Never`. Keeping new pods away from it would then only leave it empty.
+    pub(super) is_never_consolidated: bool,
     /// Whether the machine's replacement has been launched, and the budgets are reserved for its drain.
     pub(super) holds_turn: bool,
     /// What the machine's pods would cost on the cheapest new nodes, in thousandths of a percent of its price. For
@@ -178,8 +182,11 @@ impl<'a> Candidates<'a> {
             } else {
                 rules.keep_reason(machine)
             };
-            let temporary_blocker =
-                if keep_reason.is_none() { rules.temporary_blocker(machine) } else { None };
+            let temporary_blocker = if keep_reason.is_none() {
+                rules.temporary_blocker(machine).or_else(|| topology_spread::stopping_replica(sim, machine))
+            } else {
+                None
+            };
 
             machines.push(Candidate {
                 verdict: keep_reason.map_or(Verdict::Undecided, Verdict::KeptByRule),
@@ -189,6 +196,14 @@ impl<'a> Candidates<'a> {
                 blocking_pending_pod: blocking_pending_pods.remove(&machine),
                 receives_evicted_pods: scale_up.drain_receivers.contains(&machine),
                 is_waiting: is_waiting(sim, machine, last_change),
+                is_never_consolidated: sim.input.node(machine).is_some_and(|node| {
+                    let is_always_forbidden = |reason| {
+                        let covers =
+                            |budget: &DrainBudget| budget.windows.is_empty() && budget.covers(reason);
+                        sim.input.policy.forbids_drains(&node.labels, sim.input.now, covers)
+                    };
+                    is_always_forbidden(DrainReason::Empty) && is_always_forbidden(DrainReason::Underused)
+                }),
                 holds_turn: false,
                 efficiency: efficiency(sim, &pod_costs, machine),
                 is_costlier_than_spares: scale_up.costlier_than_spares.contains(&machine),
@@ -216,8 +231,8 @@ impl<'a> Candidates<'a> {
     pub(super) fn removal_order<'s>(&self, sim: &Simulation<'s>, machine: MachineIx) -> RemovalOrder<'s> {
         let machine_info = sim.machine(machine);
         let node = sim.input.node(machine);
-        let unneeded_since = machine_info.unneeded_since.filter(|&since| since < sim.input.now);
         let Candidate { is_waiting, efficiency, .. } = self.machines[machine];
+        let unneeded_since = if is_waiting { machine_info.unneeded_since } else { None };
         // Removing an empty machine takes no room from the others. But a prepaid one should take their pods instead.
         let is_empty_and_costly =
             !sim.has_movable_pods(machine) && u128::from(efficiency) < utilization::HUNDRED_PERCENT;

@@ -191,6 +191,9 @@ fn may_close_to_steer(
     selected: &BTreeSet<MachineIx>,
     machine: MachineIx,
 ) -> bool {
+    if candidates.machines[machine].is_never_consolidated {
+        return false;
+    }
     match &candidates.machines[machine].verdict {
         Verdict::KeptByRule(reason) => matches!(reason, KeepReason::UnevictablePod { .. }),
         verdict => *verdict != Verdict::Drain && !selected.contains(&machine),
@@ -276,6 +279,10 @@ fn reason_to_close_for_removal(
     // A machine that is undecided, or whose drain begins now, has no keep reason and is not closed.
     let keep_reason = candidate.verdict.reason()?;
     let is_blocked = matches!(keep_reason, KeepReason::UnevictablePod { .. });
+
+    if candidate.is_never_consolidated && candidate.forced_removal.is_none() {
+        return None;
+    }
 
     // A keep rule protects a machine outright, for example because of an annotation. Most rules also end a replacement
     // in progress. A protected machine stays open, unless only a pod blocks its drain, its replacement continues,

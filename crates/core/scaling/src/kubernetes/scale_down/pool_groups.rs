@@ -238,11 +238,9 @@ impl PoolGroups {
                 PlannedNode::Machine(machine) if !sim.machine(machine).stage.is_starting() => {
                     // A pod that the scheduler has not bound within `pending_hold` is stuck for another reason than the
                     // queue.
-                    if sim.machine(machine).stage == Stage::Running
-                        && keep::is_within_pending_hold(sim, pod, machine)
-                    {
-                        queued_pods += 1;
-                    }
+                    let is_queued = sim.machine(machine).stage == Stage::Running
+                        && keep::is_within_pending_hold(sim, pod, machine);
+                    queued_pods += usize::from(is_queued);
                 }
                 _ if sim.cluster.spec(pod.spec).is_some_and(|spec| !spec.spread.is_empty()) => {
                     self.groups[id].awaiting_topology_domain.insert(pod.spec);

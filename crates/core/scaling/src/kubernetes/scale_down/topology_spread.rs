@@ -7,6 +7,7 @@
 use crate::fleet::MachineIx;
 use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
 use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::types::KeepReason;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::kube::{HOSTNAME, KubeNode};
@@ -42,6 +43,20 @@ impl ProtectedSpreads {
             .filter(|spread| self.0.contains(spread) && sim.cluster.occupied_domains(*spread) == 1)
             .collect()
     }
+}
+
+/// Names a stopping pod on the machine whose successor has yet to be created, and must spread over zones.
+///
+/// Stopping pods count in no domain. So while two replicas of a StatefulSet stop, a simulated drain finds room for one
+/// in the zone of the other, where only one of their successors will be allowed. The drain must wait until they exist.
+pub(super) fn stopping_replica(sim: &Simulation<'_>, machine: MachineIx) -> Option<KeepReason> {
+    let spreads_over_zones = |spec: SpecIx| {
+        let mut constraints = sim.cluster.spec(spec).into_iter().flat_map(|spec| &spec.spread);
+        constraints.any(|constraint| &*constraint.topology != HOSTNAME)
+    };
+    let pod = sim.movable_pods(machine).find(|pod| pod.is_terminating && spreads_over_zones(pod.spec))?;
+    let reason = KeepReason::WouldCollapseSpread { pod: pod.full_pod(sim.input).name.clone() };
+    (!may_give_up_domains(sim, machine)).then_some(reason)
 }
 
 /// Whether the spec has a hard topology spread constraint on the hostname label.

@@ -12,7 +12,7 @@ use crate::recorded::case::ReplayCase;
 use crate::recorded::events::whole_seconds;
 use crate::recorded::timing::saturating_sub;
 use ostler_config::scenario::write_workload;
-use ostler_model::kube::{ARCH, KubePolicy, node_labels};
+use ostler_model::kube::{ARCH, DrainBudget, KubePolicy, node_labels};
 use ostler_model::{Millis, Offering, OfferingId, Policy, Pool, Timestamp, WorkloadPolicy};
 use std::collections::BTreeMap;
 
@@ -104,8 +104,15 @@ fn shift_windows(policy: &mut Policy, start: Timestamp) {
         entry.window = entry.window.shifted(start, START);
     }
     if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
-        for window in kube.drain_budgets.iter_mut().flat_map(|budget| &mut budget.windows) {
-            *window = window.shifted(start, START);
+        // A budget in a file has one window, so each occurrence of a cron schedule needs a budget of its own.
+        for budget in std::mem::take(&mut kube.drain_budgets) {
+            let shifted = budget.windows.iter().flat_map(|window| window.shifted_weekly(start, START));
+            for window in shifted {
+                kube.drain_budgets.push(DrainBudget { windows: vec![window], ..budget.clone() });
+            }
+            if budget.windows.is_empty() {
+                kube.drain_budgets.push(budget);
+            }
         }
     }
 }

@@ -187,6 +187,8 @@ fn kubernetes_settings(policy: &KubePolicy, left_out: &mut LeftOut) -> Json {
         drain,
         repair,
         schedulers,
+        serves_all_schedulers: _,
+        limit_origins: _,
         expendable_below,
         filters_off,
         shadow,

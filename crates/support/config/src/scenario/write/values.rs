@@ -54,10 +54,14 @@ pub(super) fn price_to_json(price: Price) -> Json {
 
 /// Adds the settings of a time window to the section of a disruption budget or a schedule entry.
 pub(super) fn add_window(section: &mut Json, window: &Window) {
-    let Window { days, from, duration, zone } = window;
-    let minutes = from.0 / 60_000;
-    section["days"] = days.iter().filter_map(|day| DAYS.get(usize::from(*day))).copied().collect();
-    section["from"] = json!(format!("{:02}:{:02}", minutes / 60, minutes % 60));
+    let Window { days, from, duration, zone, cron } = window;
+    if let Some(cron) = cron {
+        section["schedule"] = cron.as_str().into();
+    } else {
+        let minutes = from.0 / 60_000;
+        section["days"] = days.iter().filter_map(|day| DAYS.get(usize::from(*day))).copied().collect();
+        section["from"] = json!(format!("{:02}:{:02}", minutes / 60, minutes % 60));
+    }
     section["lasts"] = json!(format_duration(*duration));
     section["time_zone"] = json!(zone);
 }

@@ -240,3 +240,19 @@ fn a_pod_needs_a_node_only_if_its_scheduler_says_so() {
         );
     }
 }
+
+#[test]
+fn a_pod_of_another_scheduler_needs_a_node_only_once_that_has_tried_it() {
+    let unschedulable = "{conditions: [{type: PodScheduled, status: 'False', reason: Unschedulable}]}";
+    for (scheduler, status, is_ignored) in [
+        ("default-scheduler", "{}", false),
+        ("fargate-scheduler", "{}", true),
+        ("fargate-scheduler", "{nominatedNodeName: 0a1b2c}", true),
+        ("volcano", unschedulable, false),
+    ] {
+        let spec = format!("{{schedulerName: {scheduler}, containers: [{{name: c}}]}}");
+        let pod = format!("{{kind: Pod, metadata: {{name: p}}, spec: {spec}, status: {status}}}");
+        let cluster = super::observe(&pod).cluster.expect("a cluster");
+        assert_eq!(cluster.pods[0].ignore_reason.is_some(), is_ignored, "{scheduler} {status}");
+    }
+}

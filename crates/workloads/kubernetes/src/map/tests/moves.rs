@@ -170,3 +170,12 @@ fn only_unready_pods_under_always_allow_are_exempt_from_their_budget() {
     assert!(is_exempt("False", "AlwaysAllow"));
     assert!(!is_exempt("True", "AlwaysAllow") && !is_exempt("False", "IfHealthyBudget"));
 }
+
+#[test]
+fn a_pod_that_counts_as_a_daemon_keeps_no_node() {
+    for (value, is_movable) in [("true", false), ("false", true)] {
+        let annotations = json!({"cluster-autoscaler.kubernetes.io/daemonset-pod": value});
+        let state = workload_state(&facts(vec![object(annotations, json!({}))]), &BTreeMap::new(), NOW);
+        assert_eq!(state.cluster.expect("a cluster").pods[0].is_movable(), is_movable);
+    }
+}

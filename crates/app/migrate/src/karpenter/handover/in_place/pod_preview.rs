@@ -13,9 +13,10 @@ use kube::Client;
 use kube::api::{Api, ListParams};
 use ostler_kube_client::fields::name;
 use ostler_kube_client::for_each_object;
+use ostler_model::kube::OS;
 use ostler_provider_nodeclaims::node_pool;
 use ostler_provider_nodeclaims::origin::NodePools;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// Returns the lines of the preview. `ostler_pools` are the NodePools that Ostler would scale, and `stranded` the pods
@@ -47,7 +48,7 @@ pub(super) async fn preview(
     for pod in &pods {
         let Ok(Some(facts)) = facts(pod) else { continue };
         let volumes = volume_affinities(client, &facts).await;
-        let suits = |pool: &&Value| mismatch(pool, &facts.spec, &volumes).is_none();
+        let suits = |pool: &&Value| mismatch(&with_default_os(pool), &facts.spec, &volumes).is_none();
 
         // A pod that suits one of Karpenter's NodePools is not stranded. It is contested if Ostler can serve it too.
         let Some(karpenter_pool) = karpenter_pools.iter().copied().find(suits) else { continue };
@@ -92,6 +93,17 @@ async fn list_representatives(client: &Client, names: &BTreeSet<&str>) -> Result
     others.retain(|pod| !covered.contains(&owner(pod)));
     named.append(&mut others);
     Ok(named)
+}
+
+/// A copy of the NodePool that requires Linux, unless it says which operating systems it allows.
+fn with_default_os(pool: &Value) -> Value {
+    let mut pool = pool.clone();
+    if let Some(requirements) = pool["spec"]["template"]["spec"]["requirements"].as_array_mut()
+        && requirements.iter().all(|requirement| requirement["key"] != OS)
+    {
+        requirements.push(json!({"key": OS, "operator": "In", "values": ["linux"]}));
+    }
+    pool
 }
 
 fn describe(pod: &Pod) -> String {

@@ -9,6 +9,7 @@ use super::{Machine, Write, check_permissions, list_machines, metadata, pod_prev
 use crate::common::handover::{
     Coverage, Forecast, HandoverError, OstlerClient, Outcome, placement_warning, removals_section, section,
 };
+use crate::karpenter::differences;
 use crate::karpenter::handover::POLL_INTERVAL;
 use crate::karpenter::handover::switch::{self, NodePoolNames, Problems};
 use k8s_openapi::api::core::v1::Node;
@@ -20,6 +21,7 @@ use ostler_model::{Millis, pluralize};
 use ostler_provider_nodeclaims::origin::NodePools;
 use ostler_provider_nodeclaims::{node_pool, renewal};
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -119,6 +121,7 @@ impl TakeOver {
             self.preview_of_nodes(),
             pod_preview::preview(client, &self.pools, &ostler_pools, &self.forecast.coverage.stranded).await,
             Vec::from_iter(placement_warning(client, &self.forecast).await),
+            differences::preview(client, self.pools.with_names(&self.selected)).await,
         ]
         .concat()
     }
@@ -186,13 +189,14 @@ impl TakeOver {
         .concat()
     }
 
-    /// Stops the NodePools, adopts their nodes, and checks that Ostler has taken over.
+    /// Stops the NodePools, adopts their nodes, and checks that Ostler has taken over. `report` is told of each node
+    /// for which that has to wait.
     ///
     /// # Errors
     /// Ostler has stopped responding, or the API server failed.
-    pub async fn execute(mut self) -> Result<Outcome, HandoverError> {
+    pub async fn execute(mut self, report: &dyn Fn(&str)) -> Result<Outcome, HandoverError> {
         let advice = switch::stop(self.ostler.client(), &self.selected).await?;
-        let adopted_count = self.adopt_nodes().await?;
+        let adopted_count = self.adopt_nodes(report).await?;
 
         let mut problems = Problems::new();
         for (machine, _, action) in self.actions() {
@@ -210,9 +214,10 @@ impl TakeOver {
     }
 
     /// Adopts nodes in rounds, until none is left to adopt or the timeout has passed. Returns how many were adopted.
-    async fn adopt_nodes(&mut self) -> Result<usize, HandoverError> {
+    async fn adopt_nodes(&mut self, report: &dyn Fn(&str)) -> Result<usize, HandoverError> {
         let deadline = Instant::now() + self.timeout;
         let mut adopted_count = 0;
+        let mut reported = BTreeSet::new();
         loop {
             // Karpenter needs a moment to notice that the NodePools are stopped.
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -228,6 +233,15 @@ impl TakeOver {
                 return Ok(adopted_count);
             }
             if is_waiting {
+                for (machine, _, action) in self.actions() {
+                    let claim = machine.claim.name_any();
+                    if let Action::Retry(why) = action
+                        && reported.insert((claim.clone(), why.to_owned()))
+                    {
+                        let left = Millis::secs(deadline.duration_since(Instant::now()).as_secs());
+                        report(&format!("waiting up to {left} for nodeclaim/{claim}: {why}"));
+                    }
+                }
                 self.update_forecast().await?;
             }
         }
@@ -310,7 +324,15 @@ fn why_replaced(Machine { claim, .. }: &Machine, pool: &Value) -> Option<String>
         return Some("it will soon expire".to_owned());
     }
 
-    let drift = renewal::drift(claim)
-        .filter(|drift| renewal::is_cloud_drift(drift) && !node_pool::forbids(pool, "Drifted"))?;
-    Some(format!("it has drifted ({})", drift.reason))
+    if node_pool::keeps_drifted_nodes(pool) {
+        return None;
+    }
+
+    let drift = renewal::drift(claim)?;
+    let condition = if renewal::is_cloud_drift(&drift) {
+        ""
+    } else {
+        ". With a converted file, it is renewed only with `replace_outdated`"
+    };
+    Some(format!("it has drifted ({}){condition}", drift.reason))
 }
