@@ -86,7 +86,7 @@ spec:
           image: ostler:0.6.0
           imagePullPolicy: IfNotPresent
           args: [run, -f, /etc/ostler/ostler.yaml, --store, /var/lib/ostler/ostler.db, --log-format, json,
-                 --admin-token-secret=ostler/ostler-admin, "--listen=0.0.0.0:8270", "--listen=0.0.0.0:9443"]
+                 "--listen=0.0.0.0:8270", "--listen=0.0.0.0:9443", --admin-token-secret=ostler/ostler-admin]
           env:
             # The standby forwards requests to this address of the leader.
             - {name: OSTLER_POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}

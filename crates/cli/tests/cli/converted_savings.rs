@@ -69,7 +69,8 @@ fn the_first_line_is_that_of_the_converted_file() {
         (&plain, json!({}), true, Value::Null),
         (&with_volumes, json!({}), true, Value::Null),
         (&plain, when_empty, false, json!("default_scale_down")),
-        (&plain, json!({"replicas": 6}), false, json!("below_minimums")),
+        // A static NodePool stays with Karpenter, so no saving may come from shrinking it.
+        (&plain, json!({"replicas": 6}), false, Value::Null),
     ] {
         let test_env = record(cluster, "karpenter.k8s.aws", spec);
         let result = json(&test_env, "savings --from recorded");

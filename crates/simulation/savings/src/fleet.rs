@@ -97,9 +97,9 @@ impl Fleet {
             return;
         }
 
-        // The minimum of a pool from Karpenter is the size of a static NodePool, which a switch leaves as it is.
-        for offering in self.offerings.iter_mut().filter(|offering| !is_in_node_pool(offering)) {
-            if offering.pool.min > 0 {
+        for offering in &mut self.offerings {
+            // The minimum of a pool from Karpenter is the size of a static NodePool, which a switch leaves as it is.
+            if offering.pool.min > 0 && !is_in_node_pool(offering) {
                 let pool_min = std::mem::take(&mut offering.pool_mut().min);
                 self.minimums.insert(offering.pool.name.as_str().into(), pool_min);
             }

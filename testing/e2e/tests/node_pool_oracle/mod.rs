@@ -157,6 +157,8 @@ async fn each_situation_ends_as_the_table_says() {
 
 /// Creates all NodePools and apps, and waits until Karpenter has launched their nodes.
 async fn launch_first_nodes(world: &World, runs: &mut [Run<'_>]) {
+    // On a real cloud, a node registers long after its machine is known. Without the delay it can come first.
+    world.apply("default", json!({"kind": "KWOKNodeClass", "spec": {"nodeRegistrationDelay": "10s"}})).await;
     world.apply("system", system_node()).await;
     world
         .apply(

@@ -44,7 +44,8 @@ fn offerings_share_the_settings_of_their_pool() {
     let workload = workload("kubernetes", &format!("{own}, {requirements}, {CLASS}"), "type: nodeclaims");
     let first = pools(&workload).next().expect("an offering");
     assert_eq!(first.id.as_str(), "p/m7i.large-on-demand+red");
-    assert_eq!((&*first.labels["team"], &*first.labels["karpenter.k8s.aws/instance-cpu"]), ("red", "2"));
+    let labels = node_labels(first);
+    assert_eq!((&*labels["team"], &*labels["karpenter.k8s.aws/instance-cpu"]), ("red", "2"));
     assert!(
         pools(&workload)
             .all(|pool| pool.pool.name.as_str() == "p" && pool.resources.get("pods").to_f64() == 110.0)

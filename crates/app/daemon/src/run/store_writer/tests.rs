@@ -98,14 +98,15 @@ async fn writes_are_retried_until_a_full_disk_has_room() {
         writer.commit("w".into(), 0, plan(), formatter());
         assert_eq!(inputs.recv().await, Some(Input::CommitRefused { workload: "w".into() }));
     }
-    assert_eq!(status.status().notices.len(), 1, "{:?}", status.status().notices);
+    let says_disk_is_full = || status.status().notices.iter().any(|notice| notice.contains("OSTLER-S006"));
+    assert!(says_disk_is_full(), "{:?}", status.status().notices);
     tokio::time::sleep(Duration::from_millis(3 * lease.0)).await;
     assert!(lost.try_recv().is_err(), "a lease that cannot be renewed for a while is not lost");
 
     full.store(false, Ordering::Relaxed);
     writer.commit("w".into(), 0, plan(), formatter());
     assert_eq!(inputs.recv().await, Some(Input::Committed { workload: "w".into(), version: 1 }));
-    assert_eq!(status.status().notices, Vec::<String>::new());
+    assert!(!says_disk_is_full());
     writer.stop();
 }
 

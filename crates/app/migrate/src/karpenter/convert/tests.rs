@@ -212,15 +212,11 @@ fn a_stopped_node_pool_gives_the_same_file() {
     stopped[0]["metadata"]["annotations"] = json!({"ostler.dev/limits": r#"{"cpu":"1000"}"#});
     let (converted, workload) = convert(&stopped, METRICS);
     assert!(converted.text.contains("stopped without saving its budgets"), "{}", converted.text);
-    assert!(
-        workload
-            .policy
-            .kubernetes()
-            .expect("Kubernetes")
-            .pools
-            .values()
-            .all(|rules| rules.is_scale_down_disabled)
-    );
+    let policy = workload.policy.kubernetes().expect("Kubernetes");
+    for offering in workload.offerings.iter().map(|config| &config.offering) {
+        let rules = policy.rules(&offering.id).expect("its rules");
+        assert_eq!(rules.is_scale_down_disabled, offering.pool.name.as_str() == "general", "{}", offering.id);
+    }
 }
 
 #[test]
@@ -253,21 +249,21 @@ fn a_new_field_that_the_api_server_adds_to_a_budget_is_only_noted() {
 #[test]
 fn no_protection_is_weakened_or_given_to_another_pool() {
     let zero = |reasons: &[&str]| json!({"disruption": {"budgets": [{"nodes": "0", "reasons": reasons}]}});
-    // Whether its nodes are never removed, and whether only empty ones are.
+    // Whether its empty nodes are kept, and whether those with pods are.
     for (spec, expected) in [
         (json!({}), (false, false)),
         (zero(&["Drifted"]), (false, false)),
         (zero(&["Underutilized", "Drifted"]), (false, true)),
         (json!({"disruption": {"consolidationPolicy": "WhenEmpty"}}), (false, true)),
         (json!({"replicas": 2}), (false, true)),
-        (zero(&[]), (true, false)),
+        (zero(&[]), (true, true)),
         (zero(&["Empty"]), (true, false)),
-        (json!({"disruption": {"budgets": [{"nodes": "0%"}]}}), (true, false)),
-        (json!({"disruption": {"consolidateAfter": "Never"}}), (true, false)),
-        (json!({"disruption": {"consolidateAfter": "48h"}}), (true, false)),
+        (json!({"disruption": {"budgets": [{"nodes": "0%"}]}}), (true, true)),
+        (json!({"disruption": {"consolidateAfter": "Never"}}), (true, true)),
+        (json!({"disruption": {"consolidateAfter": "48h"}}), (false, false)),
         (
             json!({"template": {"metadata": {"annotations": {"karpenter.sh/do-not-disrupt": "true"}}}}),
-            (true, false),
+            (true, true),
         ),
     ] {
         let mut other = node_pool(json!({}));
@@ -276,8 +272,14 @@ fn no_protection_is_weakened_or_given_to_another_pool() {
         let policy = workload.policy.kubernetes().expect("Kubernetes");
         for pool in workload.offerings.iter().map(|one| &one.offering) {
             let rules = policy.rules(&pool.id).expect("its rules");
+            let keeps_empty_nodes = |budget: &DrainBudget| {
+                *budget.labels["ostler.dev/nodepool"] == *pool.pool.name.as_str()
+                    && budget.nodes == NodeAllowance::Count(0)
+                    && budget.covers(DrainReason::Empty)
+            };
+            assert!(!rules.is_scale_down_disabled, "{spec}: nodes still expire");
             let found = (
-                rules.is_scale_down_disabled,
+                policy.drain_budgets.iter().any(keeps_empty_nodes),
                 rules.consolidate == Some(false) && rules.utilization_threshold_percent == Some(0),
             );
             assert_eq!(
@@ -320,14 +322,14 @@ fn limits_on_repairs_carry_over() {
 }
 
 #[test]
-fn a_schedule_that_ostler_cannot_say_applies_more_often() {
-    let with = |schedule: &str| {
+fn a_schedule_is_kept_as_it_is() {
+    for schedule in ["0 9 1 * *", "*/5 * * * *", "@yearly"] {
         let budgets = json!([{"nodes": "0", "schedule": schedule, "duration": "1h"}]);
         let (converted, workload) = convert(&[node_pool(json!({"disruption": {"budgets": budgets}}))], TABLE);
-        assert!(converted.notes.iter().any(|note| note.contains(schedule)), "{:?}", converted.notes);
-        workload.policy.kubernetes().expect("Kubernetes").drain_budgets[0].windows.clone()
-    };
-    assert!(with("0 9 1 * *")[0].days.is_empty() && with("*/5 * * * *").is_empty());
+        assert!(!converted.notes.iter().any(|note| note.contains(schedule)), "{:?}", converted.notes);
+        let windows = &workload.policy.kubernetes().expect("Kubernetes").drain_budgets[0].windows;
+        assert_eq!(windows[0].cron, ostler_model::cron::Cron::parse(schedule));
+    }
 }
 
 #[test]
@@ -338,7 +340,7 @@ fn offerings_meet_the_requirements_and_have_their_gpus() {
         (types(&found), found[0].resources.get("nvidia.com/gpu").to_f64()),
         (vec!["g5.12xlarge"], 4.0)
     );
-    assert_eq!(&*found[0].labels["karpenter.k8s.aws/instance-gpu-name"], "a10g");
+    assert_eq!(&*ostler_model::kube::node_labels(&found[0])["karpenter.k8s.aws/instance-gpu-name"], "a10g");
     let (_, notes) = pools(requiring(&[]), TABLE);
     assert!(notes.contains("the accelerators of g99.xlarge are not known"), "{notes}");
 

@@ -346,7 +346,7 @@ spec: {containers: [{name: c}]}
 kind: Pod
 metadata: {name: e-nominated}
 spec: {priority: 100, preemptionPolicy: Never, schedulerName: other, containers: [{name: c}]}
-status: {phase: Pending, nominatedNodeName: n1}
+status: {phase: Pending, nominatedNodeName: n1, conditions: [{type: PodScheduled, status: 'False', reason: Unschedulable}]}
 ---
 kind: Pod
 metadata: {name: f-done}
