@@ -1,5 +1,6 @@
-# The pods fit on two of three nodes. The third one is removed after `consolidate_after`, although new pods keep arriving.
-end: 65min
+# The pods fit on two of three nodes, and new pods keep arriving. The third node is closed to them, and is removed an hour
+# after the first rollout has stopped a pod there.
+end: 70min
 speed: {poll: 30s}
 providers:
   cloud: {boots: 60s}

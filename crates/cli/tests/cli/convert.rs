@@ -36,7 +36,9 @@ fn node_pools_are_read_from_a_file() {
         # docs/providers/karpenter.md shows how to switch with `ostler handover`, and how to go back.
         #
         # Not converted, or not exactly:
+        # - NodePool general: If Karpenter has the feature gate `NodeRepair`, which Ostler could not find out, Karpenter replaces nodes with conditions such as `KernelReady=False`. Ostler keeps those nodes. To change that: list the conditions in `repair.conditions`
         # - Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`
+        # - Nodes that have drifted from their NodePool are renewed only with `replace_outdated`, also if they did so before the switch
         workloads:
           cluster:
             buy_for_preferences: true
@@ -63,7 +65,9 @@ fn node_pools_are_read_from_a_file() {
             prices: |
               m7i.large 2 8Gi 0.1 a
         --- stderr
+        note: NodePool general: If Karpenter has the feature gate `NodeRepair`, which Ostler could not find out, Karpenter replaces nodes with conditions such as `KernelReady=False`. Ostler keeps those nodes. To change that: list the conditions in `repair.conditions`
         note: Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`
+        note: Nodes that have drifted from their NodePool are renewed only with `replace_outdated`, also if they did so before the switch
         --- exit 0
     "##]]);
 }

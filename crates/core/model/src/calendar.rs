@@ -63,9 +63,16 @@ impl Window {
         let zone = self.zone.clone().unwrap_or_default();
         let duration = i128::from(self.duration.0);
         if let Some(cron) = &self.cron {
-            let opening = last_opening(cron, zone.local_time(now), self.duration);
-            return opening
-                .is_some_and(|opening| i128::from(now.0) < zone.resolve(opening).unix_millis + duration);
+            // After the clocks are set back, the last opening can be up to an hour later than the local time.
+            let mut limit = zone.local_time(now) + 60 * MINUTE;
+            while let Some(opening) = last_opening(cron, limit, self.duration) {
+                let start = zone.resolve(opening).unix_millis;
+                if start <= i128::from(now.0) {
+                    return i128::from(now.0) < start + duration;
+                }
+                limit = opening - MINUTE;
+            }
+            return false;
         }
 
         self.openings_near(zone.local_time(now)).any(|opening| {

@@ -1,16 +1,22 @@
 //! Cron expressions, with the syntax and the meaning that they have in Karpenter's disruption budgets.
 
+use crate::time::Millis;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use jiff::ToSpan;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
+
+/// The longest duration of a window with a cron schedule. Each plan searches that far back for the schedule's last start.
+pub const DURATION_MAX: Millis = Millis::secs(366 * 24 * 3600);
 
 const MONTHS: [&str; 12] =
     ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 const WEEKDAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 /// The most days that each month can have.
 const MONTH_LENGTHS: [u32; 12] = [31, 29, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
+const MINUTES_PER_DAY: u64 = 24 * 60;
 /// An expression that lists every value of every field is shorter than this.
 const LENGTH_MAX: usize = 1024;
 
@@ -36,7 +42,7 @@ struct Field {
 }
 
 impl Cron {
-    /// Returns `None` if the expression is invalid, or names only dates that do not exist, such as 30 February.
+    /// Returns `None` if the expression is invalid.
     pub fn parse(text: &str) -> Option<Self> {
         if text.len() > LENGTH_MAX {
             return None;
@@ -54,18 +60,45 @@ impl Cron {
             return None;
         };
 
-        let cron = Self {
+        Some(Self {
             text: text.into(),
             minutes: Field::parse(minutes, 0, 59, &[])?,
             hours: Field::parse(hours, 0, 23, &[])?,
             dates: Field::parse(dates, 1, 31, &[])?,
             months: Field::parse(months, 1, 12, &MONTHS)?,
             weekdays: Field::parse(weekdays, 0, 6, &WEEKDAYS)?,
-        };
-        let first_date = cron.dates.values.trailing_zeros();
+        })
+    }
+
+    /// Whether the expression names only dates that do not exist, such as 30 February.
+    pub fn never_fires(&self) -> bool {
+        let first_date = self.dates.values.trailing_zeros();
         let has_real_date =
-            (1..).zip(MONTH_LENGTHS).any(|(month, length)| cron.months.has(month) && first_date <= length);
-        (has_real_date || !cron.weekdays.is_wildcard).then_some(cron)
+            (1..).zip(MONTH_LENGTHS).any(|(month, length)| self.months.has(month) && first_date <= length);
+        !has_real_date && self.weekdays.is_wildcard
+    }
+
+    /// Whether the schedule, read in UTC, always fires again within `period`. For example, `0 0 * * *` does within 24 hours.
+    pub fn always_fires_within(&self, period: Millis) -> bool {
+        let period = period.0 / 60_000;
+        let is_firing =
+            |minute: &u64| self.hours.has(*minute as u32 / 60) && self.minutes.has(*minute as u32 % 60);
+        let times: Vec<u64> = (0..MINUTES_PER_DAY).filter(is_firing).collect();
+        let (Some(first), Some(last)) = (times.first(), times.last()) else { return false };
+        if self.never_fires() || times.windows(2).any(|pair| pair[1] - pair[0] > period) {
+            return false;
+        }
+
+        // Dates fall on the same weekdays again after 28 years.
+        let dates = Date::constant(2000, 1, 1).series(1.day()).take(29 * 366);
+        let mut previous = None;
+        for (day, _) in (0..).zip(dates).filter(|(_, date)| self.fires_on(*date)) {
+            if previous.is_some_and(|previous: u64| day * MINUTES_PER_DAY + first - previous > period) {
+                return false;
+            }
+            previous = Some(day * MINUTES_PER_DAY + last);
+        }
+        true
     }
 
     /// The expression as it was written.
@@ -158,7 +191,7 @@ impl From<Cron> for String {
 mod tests {
     use super::*;
     use crate::calendar::Window;
-    use crate::time::{Millis, Timestamp};
+    use crate::time::Timestamp;
     use crate::time_zone::TimeZone;
 
     fn at(time: &str) -> Timestamp {
@@ -194,6 +227,35 @@ mod tests {
     }
 
     #[test]
+    fn a_window_stays_open_while_the_clocks_repeat_an_hour() {
+        // In Berlin, 00:30 UTC is the first 02:30 of that night, and 01:10 UTC the second 02:10.
+        let window = Window { zone: TimeZone::from_name("Europe/Berlin"), ..window("30 2 * * *", 120) };
+        let times = ["2027-10-31T00:29", "2027-10-31T00:30", "2027-10-31T01:10", "2027-10-31T02:30"];
+        assert_eq!(times.map(|time| window.contains(at(time))), [false, true, true, false]);
+    }
+
+    #[test]
+    fn the_longest_gap_of_a_schedule_is_known() {
+        for (schedule, gap_in_minutes) in [
+            ("0 0 * * *", 24 * 60),
+            ("*/7 * * * *", 7),
+            ("0 9,17 * * *", 16 * 60),
+            ("0 9 * * mon-fri", 3 * 24 * 60),
+            ("@yearly", 366 * 24 * 60),
+        ] {
+            let cron = Cron::parse(schedule).expect(schedule);
+            let is_within = |minutes: u64| cron.always_fires_within(Millis::secs(minutes * 60));
+            assert!(is_within(gap_in_minutes) && !is_within(gap_in_minutes - 1), "{schedule}");
+        }
+    }
+
+    #[test]
+    fn a_date_that_does_not_exist_never_fires() {
+        let never_fires = |schedule| Cron::parse(schedule).expect(schedule).never_fires();
+        assert_eq!(["0 0 30 2 *", "0 0 29 2 *", "0 0 30 2 mon"].map(never_fires), [true, false, false]);
+    }
+
+    #[test]
     fn a_schedule_follows_the_clocks_of_its_time_zone() {
         let window = Window { zone: TimeZone::from_name("Europe/Berlin"), ..window("0 9 * * *", 60) };
         let times = ["2027-01-05T08:30", "2027-07-05T07:30", "2027-07-05T08:30"];
@@ -224,7 +286,6 @@ mod tests {
             "0 0 * * 7",
             "0 0 * * fri-mon",
             "0 0 0 * *",
-            "0 0 30 2 *",
             "0 0 L * *",
             ", 0 * * *",
             "@reboot",

@@ -6,7 +6,7 @@
 
 pub mod budgets;
 
-pub use budgets::{budgets, budgets_may_be_overwritten, is_for_all_reasons, is_zero};
+pub use budgets::{budgets, budgets_may_be_overwritten, is_always_active, is_for_all_reasons, is_zero};
 
 use crate::claim::DO_NOT_DISRUPT;
 use budgets::{BUDGETS, BUDGETS_AT_HANDOVER};
@@ -185,7 +185,7 @@ pub fn forbids(pool: &Value, reason: &str) -> bool {
 }
 
 /// Whether the user's settings keep Karpenter from removing the NodePool's empty nodes.
-pub fn keeps_nodes(pool: &Value) -> bool {
+pub fn keeps_empty_nodes(pool: &Value) -> bool {
     never_consolidates(pool) || forbids(pool, "Empty")
 }
 
@@ -213,7 +213,7 @@ pub fn keeps_drifted_nodes(pool: &Value) -> bool {
 pub fn forbids_repair(pool: &Value, node_repair: Option<bool>) -> bool {
     let is_named =
         budgets(pool).ok().is_none_or(|original| budgets::forbid_named_reason(&original, "Unhealthy"));
-    annotates_nodes(pool, DO_NOT_REPAIR) || is_named || (node_repair != Some(true) && keeps_nodes(pool))
+    annotates_nodes(pool, DO_NOT_REPAIR) || is_named || (node_repair != Some(true) && keeps_empty_nodes(pool))
 }
 
 /// Whether the NodePool's template sets this annotation to `true` on all of its nodes.

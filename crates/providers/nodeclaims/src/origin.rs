@@ -19,6 +19,7 @@ use ostler_kube_client::fields::name;
 use ostler_kube_client::{created_at, timestamp};
 use ostler_model::kube::NODE_POOL;
 use ostler_model::{Labels, Millis};
+use ostler_provider::tags;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -30,12 +31,23 @@ const LAUNCHED_WITHIN: Millis = Millis::secs(30);
 
 /// Why a claim of a followed pool must be replaced after an edit of its NodePool, or `None` if it need not be.
 ///
-/// Only claims from before the last edit are replaced, to avoid an endless replacement loop if new nodes drift too.
+/// Only adopted claims and those from before the last edit are replaced, to avoid an endless replacement loop if new
+/// nodes drift too. An adopted claim can have drifted through an edit that Ostler has never seen.
 pub(crate) fn why_outdated(origin: &NodePoolOrigin, claim: &DynamicObject) -> Option<String> {
-    // Only a followed pool has `changed_at`: the time at which Ostler last saw the NodePool's template change.
-    let changed_at = timestamp(origin.changed_at.as_ref()?.parse().ok()?);
     let reason = drift(claim).filter(|drift| EDIT_DRIFT_REASONS.contains(&&*drift.reason))?.reason;
-    (created_at(claim)? < changed_at + LAUNCHED_WITHIN).then(|| format!("Karpenter reports {reason}"))
+
+    // Only a followed pool has `changed_at`: the time at which Ostler last saw the NodePool's template change.
+    let changed_at = origin.changed_at.as_ref().and_then(|time| time.parse().ok()).map(timestamp);
+    let is_older = changed_at
+        .zip(created_at(claim))
+        .is_some_and(|(changed, created)| created < changed + LAUNCHED_WITHIN);
+    (is_older || (origin.followed && is_adopted(claim))).then(|| format!("Karpenter reports {reason}"))
+}
+
+/// Whether Ostler has the claim from a handover, which makes its name the instance id. The name of a claim that Ostler
+/// has launched also contains the number of the attempt.
+fn is_adopted(claim: &DynamicObject) -> bool {
+    claim.annotations().get(tags::INSTANCE) == Some(&claim.name_any())
 }
 
 /// Whether the NodePool's hash has changed since it was converted. Hashes of different versions are not compared.
@@ -153,4 +165,31 @@ impl NodePools {
 pub(crate) fn hash_annotations(origin: &NodePoolOrigin) -> impl Iterator<Item = (String, String)> {
     let all = [(HASH, &origin.hash), (HASH_VERSION, &origin.hash_version)];
     all.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value.clone()?)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn drift_from_before_the_handover_is_renewed_but_not_that_of_new_claims() {
+        let is_outdated = |name: &str, instance: &str, followed: bool| {
+            let drifted = json!({"type": "Drifted", "status": "True", "reason": "NodePoolDrifted"});
+            let metadata = json!({"name": name, "annotations": {tags::INSTANCE: instance}});
+            let claim = json!({"metadata": metadata, "status": {"conditions": [drifted]}});
+            let origin = NodePoolOrigin {
+                name: "general".into(),
+                hash: None,
+                hash_version: None,
+                renew_drifted: true,
+                followed,
+                changed_at: None,
+            };
+            why_outdated(&origin, &serde_json::from_value(claim).unwrap()).is_some()
+        };
+
+        assert!(is_outdated("general-x7k2p", "general-x7k2p", true));
+        assert!(!is_outdated("general-x7k2p", "general-x7k2p", false));
+        assert!(!is_outdated("i-1-1", "i-1", true));
+    }
 }

@@ -33,8 +33,8 @@ pub struct CatalogueQuery {
     pub by_zone: bool,
     /// The zones that the pool can reach, if that is known.
     pub reach: Option<BTreeSet<String>>,
-    /// The zones in which the pool's node class has a subnet, if that is known. Unlike `reach`, this does not affect
-    /// the offerings that still have machines, because Karpenter decides whether those have drifted.
+    /// The zones in which the pool's node class has a subnet, if that is known. Unlike `reach`, this keeps the
+    /// offerings that still have machines, as sold out, because Karpenter decides whether those have drifted.
     pub class_zones: Option<BTreeSet<String>>,
     /// The zones of a type for which neither the requirements nor the prices name any. An empty name leaves the choice
     /// to the provider.

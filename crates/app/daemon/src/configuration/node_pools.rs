@@ -124,7 +124,7 @@ impl NodePoolLocation {
     }
 
     fn open_reader(&self) -> Result<Reader, String> {
-        Reader::open(&self.connection.clone(), self.site.clone(), self.workload.clone())
+        Reader::open(&self.connection, self.site.clone(), self.workload.clone())
             .map_err(|error| error.to_string())
     }
 }

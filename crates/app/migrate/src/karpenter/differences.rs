@@ -4,7 +4,7 @@
 //! runs them under the real Karpenter, and the table in `docs/providers/karpenter.md` is generated from both.
 
 use super::convert::{self, requirement};
-use super::installation::{self, Installation};
+use super::installation::Installation;
 use crate::common::convert::parse_seconds;
 use ostler_catalogue::{CAPACITY_TYPE, requirements_allow};
 use ostler_kube_client::fields::{name, text};
@@ -40,7 +40,7 @@ pub const DIFFERENCES: &[Difference] = &[
         case: "the NodePool is static",
         karpenter: "keeps its `replicas`",
         ostler: "leaves it to Karpenter in an in-place handover, and launches no node for pods that select it",
-        remedy: "to move it, hand it over without `--in-place`, and let its pods select `ostler.dev/nodepool`",
+        remedy: "hand it over without `--in-place`, and let its pods select `ostler.dev/nodepool`",
         is_general: false,
         concerns: |pool| node_pool::is_static(pool.object),
     },
@@ -108,14 +108,14 @@ pub const DIFFERENCES: &[Difference] = &[
         concerns: |pool| {
             pool.installation.node_repair != Some(true)
                 && pool.allows_repair()
-                && !node_pool::keeps_nodes(pool.object)
+                && !node_pool::keeps_empty_nodes(pool.object)
         },
     },
     Difference {
         id: "wait",
         case: "a node is no longer needed",
         karpenter: "removes it after `consolidateAfter`",
-        ostler: "also waits 5 to 25 minutes, or 1 if the node is empty",
+        ostler: "waits at least 5 to 25 minutes, or 1 if the node is empty",
         remedy: "`scale_down.unneeded` and `empty`",
         is_general: true,
         concerns: |pool| {
@@ -148,7 +148,7 @@ pub const DIFFERENCES: &[Difference] = &[
         id: "expiry",
         case: "a node reaches `expireAfter`",
         karpenter: "drains it at once, whatever the budgets say",
-        ostler: "launches a replacement first, and respects the budgets and protected pods",
+        ostler: "launches a replacement first, and respects protected pods and all budgets except a permanent 0",
         remedy: "watch the alerts `OstlerNodesOverdue` and `OstlerRenewalStalled`",
         is_general: true,
         concerns: |pool| pool.is_dynamic() && pool.template("expireAfter") != "Never",
@@ -249,7 +249,7 @@ impl NodePool<'_> {
     }
 
     fn consolidates(&self) -> bool {
-        self.is_dynamic() && !node_pool::keeps_nodes(self.object)
+        self.is_dynamic() && !node_pool::keeps_empty_nodes(self.object)
     }
 
     fn moves_pods_to_save(&self) -> bool {
@@ -316,12 +316,14 @@ pub(super) async fn preview<'p>(
     client: &kube::Client,
     node_pools: impl Iterator<Item = &'p Value>,
 ) -> Vec<String> {
-    let installation =
-        Installation::from_objects(&installation::list_objects(client).await.unwrap_or_default());
+    let node_pools: Vec<Value> = node_pools.cloned().collect();
+    let objects = convert::related_objects(client, &node_pools).await;
+    let installation = Installation::from_objects(&objects);
 
     let mut differences = Differences::default();
-    for node_pool in node_pools {
-        differences.add(node_pool, &installation, &convert::notes_on_fields(node_pool));
+    for node_pool in &node_pools {
+        let notes = convert::notes_for_preview(node_pool, &objects, &installation);
+        differences.add(node_pool, &installation, &notes);
     }
     let lines = differences.into_vec().into_iter().map(|difference| difference.to_string());
     crate::common::handover::section(NodePoolDifference::HEADING, lines)

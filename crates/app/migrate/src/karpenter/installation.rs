@@ -1,7 +1,7 @@
 //! The settings of a Karpenter installation that change what its NodePools mean: feature gates and NodeOverlays.
 
 use super::convert::requirement;
-use super::service::NAME_LABEL;
+use super::service::{self, NAME_LABEL};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind, ListParams};
 use ostler_catalogue::{Requirement, listed_values, requirements_allow};
@@ -23,18 +23,13 @@ pub(crate) struct Installation {
 impl Installation {
     /// Reads Karpenter's pods or its Deployment, and the NodeOverlays. Other objects are ignored.
     pub(crate) fn from_objects(objects: &[Value]) -> Self {
-        let gates: Vec<String> = objects.iter().filter_map(feature_gates).collect();
-        // Both gates are off by default. During a rollout, a gate counts as on if any replica has it.
-        let is_on =
-            |gate: &str| (!gates.is_empty()).then(|| gates.iter().any(|gates| is_gate_on(gates, gate)));
-
         let mut overlays = Vec::new();
-        if is_on("NodeOverlay") != Some(false) {
+        if gate_state(objects, "NodeOverlay") != Some(false) {
             for overlay in objects.iter().filter(|object| object["kind"] == "NodeOverlay") {
                 overlays.push(requirements(&overlay["spec"]));
             }
         }
-        Self { node_repair: is_on("NodeRepair"), overlays }
+        Self { node_repair: gate_state(objects, "NodeRepair"), overlays }
     }
 
     /// Whether a NodeOverlay may apply to some of the NodePool's instance types.
@@ -61,16 +56,28 @@ impl Installation {
     }
 }
 
-/// Lists the input of [`Installation::from_objects`]. NodeOverlays are left out if the cluster has no such kind, or if
-/// they may not be listed.
+/// Lists the input of [`Installation::from_objects`]. NodeOverlays are left out if the cluster has no such kind.
 pub(crate) async fn list_objects(client: &kube::Client) -> Result<Vec<Value>, kube::Error> {
     let selector = ListParams::default().labels(&format!("{NAME_LABEL}=karpenter")).match_any();
     let pods = Api::<Pod>::all(client.clone()).list(&selector).await;
     let mut objects: Vec<Value> =
         or_empty(pods.map(|pods| pods.items))?.iter().map(|pod| json!(pod)).collect();
 
+    // A second installation, or a copy of the label, must not change the feature gates.
+    let namespace = |object: &Value| object["metadata"]["namespace"].clone();
+    if objects.windows(2).any(|pair| namespace(&pair[0]) != namespace(&pair[1])) {
+        let service = or_empty(service::find(client).await.map(Vec::from_iter))?;
+        objects.retain(|pod| service.iter().any(|service| namespace(service) == namespace(pod)));
+    }
+
     let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("karpenter.sh", "v1alpha1", "NodeOverlay"));
     let overlays = Api::<DynamicObject>::all_with(client.clone(), &kind).list(&ListParams::default()).await;
+    let is_forbidden =
+        overlays.as_ref().is_err_and(|error| ostler_kube_client::status_code(error) == Some(403));
+    if is_forbidden && gate_state(&objects, "NodeOverlay") == Some(true) {
+        // Any NodePool could have an overlay then, so assume one without requirements.
+        objects.push(json!({"kind": "NodeOverlay"}));
+    }
     for overlay in or_empty(overlays.map(|overlays| overlays.items))? {
         // The items of a list may lack their type.
         objects.push(json!({"kind": "NodeOverlay", "spec": overlay.data["spec"]}));
@@ -88,6 +95,15 @@ fn or_empty<T>(listed: Result<Vec<T>, kube::Error>) -> Result<Vec<T>, kube::Erro
 
 fn requirements(spec: &Value) -> Vec<Requirement> {
     spec["requirements"].as_array().into_iter().flatten().filter_map(requirement::parse).collect()
+}
+
+/// Whether a feature gate that is off by default is on. `None` if Karpenter's feature gates are not known. During a
+/// rollout, a gate counts as on if any replica has it.
+fn gate_state(objects: &[Value], gate: &str) -> Option<bool> {
+    let has_ended = |pod: &Value| matches!(pod["status"]["phase"].as_str(), Some("Failed" | "Succeeded"));
+    let gates: Vec<String> =
+        objects.iter().filter(|object| !has_ended(object)).filter_map(feature_gates).collect();
+    (!gates.is_empty()).then(|| gates.iter().any(|gates| is_gate_on(gates, gate)))
 }
 
 /// The feature gates of one of Karpenter's pods or of its Deployment, such as `NodeRepair=true,NodeOverlay=false`.

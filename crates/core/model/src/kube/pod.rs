@@ -321,7 +321,8 @@ impl Pod {
         self.node.is_none() && !self.terminating
     }
 
-    /// Whether the pod is a DaemonSet pod or a mirror pod. Both are tied to their node, and never move.
+    /// Whether the pod is a DaemonSet pod, is annotated as one, or is a mirror pod. All are tied to their node, and
+    /// never move.
     pub fn is_daemon_or_mirror(&self) -> bool {
         self.eviction.counts_as_daemon
             || self.owner.as_ref().is_some_and(|owner| matches!(&*owner.kind, "DaemonSet" | "Node"))

@@ -203,6 +203,7 @@ impl MachineBuilder<'_, '_> {
             keep_reason: keep_reason(draft, policy, instance, node)
                 .or_else(|| self.pool_keep_reason(matched)),
             unneeded_since,
+            pods_changed_at: memory.and_then(|memory| memory.unneeded?.pods).map(|pods| pods.since),
             overspend: memory.and_then(|memory| memory.overspend),
             unready_since,
             launched_at,

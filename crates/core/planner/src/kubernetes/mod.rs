@@ -78,6 +78,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     learn::learn_from_ready_nodes(draft, policy, cluster);
     failed_drains::expire_and_report(draft, policy, cluster);
     node_timers::update_unready_timers(draft, cluster);
+    node_timers::notice_pod_changes(draft, cluster);
     orphaned_nodes::prune_and_warn(draft, cluster);
     // So many nodes are unready or missing that a network partition is likely.
     if let Some(Partition { lost, nodes }) = draft.memory.kube.partition {

@@ -9,12 +9,12 @@
 
 use super::input::PreparedInput;
 use crate::draft::Draft;
-use crate::memory::{KubeMemory, ScanProgress, UnneededTimer};
+use crate::memory::{KubeMemory, ScanProgress, StablePods, UnneededTimer};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::Cluster;
-use ostler_model::{Millis, NodeId};
+use ostler_model::{Millis, NodeId, Timestamp, fingerprint};
 use ostler_scaling::fleet::MachineIx;
 use ostler_scaling::kubernetes::types::{Decision, ScalingInput, ScanCursor};
 
@@ -38,6 +38,40 @@ pub(super) fn update_unready_timers(draft: &mut Draft<'_>, cluster: &Cluster) {
         timers.push((node.id.clone(), since));
     }
     nodes.set_all(|node| &mut node.unready_since, timers);
+}
+
+/// Restarts the `consolidate_after` of each node on which a pod has arrived or stopped since the last plan.
+pub(super) fn notice_pod_changes(draft: &mut Draft<'_>, cluster: &Cluster) {
+    let memory = &mut draft.memory.kube;
+    let tracked =
+        memory.nodes.iter().filter(|(_, node)| node.unneeded.is_some_and(|timer| timer.pods.is_some()));
+    let tracked = tracked.map(|(id, _)| id.clone()).collect();
+    record_pods(memory, cluster, tracked, draft.snapshot.now);
+}
+
+/// Stores which pods these nodes have, and since when.
+fn record_pods(memory: &mut KubeMemory, cluster: &Cluster, nodes: Vec<NodeId>, now: Timestamp) {
+    if nodes.is_empty() {
+        return;
+    }
+
+    // XOR makes the fingerprint independent of the order of the pods.
+    let mut fingerprints: BTreeMap<NodeId, u64> = nodes.into_iter().map(|id| (id, 0)).collect();
+    for pod in cluster.pods.iter().filter(|pod| pod.is_movable()) {
+        if let Some(combined) = pod.node.as_ref().and_then(|node| fingerprints.get_mut(node)) {
+            *combined ^= fingerprint(&(&pod.name, &pod.uid));
+        }
+    }
+
+    for (id, fingerprint) in fingerprints {
+        memory.nodes.update(&id, |node| {
+            if let Some(timer) = &mut node.unneeded
+                && timer.pods.is_none_or(|pods| pods.fingerprint != fingerprint)
+            {
+                timer.pods = Some(StablePods { fingerprint, since: now });
+            }
+        });
+    }
 }
 
 /// Stores the parts of the decision that the next plan needs, and drops the entries that have expired.
@@ -95,10 +129,16 @@ fn update_unneeded_timers(memory: &mut KubeMemory, input: &ScalingInput<'_>, dec
     let wait_of = |id: &NodeId| configured_waits.get(id).copied().unwrap_or_default();
 
     let mut counting = BTreeMap::new();
+    let mut untracked = Vec::new();
     for &machine in &decision.unneeded {
         let Some(id) = node_id(input, machine) else { continue };
         let mut timer = UnneededTimer::start_or_resume(memory.nodes.get(id).unneeded, input.now, wait_of(id));
         timer.is_above_threshold = decision.above_threshold.binary_search(&machine).is_ok();
+        if timer.pods.is_none()
+            && input.pool_rules(machine).is_some_and(|rules| rules.consolidate_after.is_some())
+        {
+            untracked.push(id.clone());
+        }
         counting.insert(id, timer);
     }
 
@@ -121,6 +161,7 @@ fn update_unneeded_timers(memory: &mut KubeMemory, input: &ScalingInput<'_>, dec
     for (id, timer) in counting {
         memory.nodes.update(id, |node| node.unneeded = Some(timer));
     }
+    record_pods(memory, input.cluster, untracked, input.now);
 }
 
 /// How long the machine must be unneeded before it is removed, if it has pods. Empty nodes have a setting of their own.

@@ -19,7 +19,10 @@ impl Overhead {
         // Most nodes run the same pods, so cache the excess by the pod's spec and its template.
         let mut excess_cache: BTreeMap<(SpecIx, Option<SpecIx>), Resources> = BTreeMap::new();
         let mut by_node: BTreeMap<NodeId, Resources> = BTreeMap::new();
-        for pod in cluster.pods.iter().filter(|pod| pod.is_daemon_or_mirror()) {
+        // A pod that is only annotated as a DaemonSet pod, such as the helper of a volume, is not on every new node.
+        for pod in
+            cluster.pods.iter().filter(|pod| pod.is_daemon_or_mirror() && !pod.eviction.counts_as_daemon)
+        {
             let (Some(node), Some(spec)) = (&pod.node, cluster.spec(pod.spec)) else {
                 continue;
             };

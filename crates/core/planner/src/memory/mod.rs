@@ -24,6 +24,7 @@ pub use polars::{PolarsMemory, RefusedRequest};
 pub use ray::{Idle, RayMemory, Underused, UnscheduledTasks};
 use retries::Retries;
 pub use timers::Timers;
+pub(crate) use unneeded::StablePods;
 pub use unneeded::UnneededTimer;
 
 use crate::action::Overrides;

@@ -235,6 +235,7 @@ impl NodeMemory {
         }
         let observed = unready_since
             .iter_mut()
+            .chain(unneeded.as_mut().and_then(|timer| timer.pods.as_mut()).map(|pods| &mut pods.since))
             .chain(broken_since)
             .chain(overspend.iter_mut().flat_map(|overspend| [&mut overspend.since, &mut overspend.at]));
         for time in observed {

@@ -17,6 +17,15 @@ pub struct UnneededTimer {
     /// Whether the node's utilization is above the scale-down threshold. No decision depends on this, but plans show
     /// it.
     pub(crate) is_above_threshold: bool,
+    /// The node's pods. Only tracked in a pool with `consolidate_after`, which counts from their last change.
+    pub(crate) pods: Option<StablePods>,
+}
+
+/// The pods that a node has had without a change for some time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub(crate) struct StablePods {
+    pub(crate) fingerprint: u64,
+    pub(crate) since: Timestamp,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +41,8 @@ impl UnneededTimer {
     pub(crate) fn start_or_resume(previous: Option<Self>, now: Timestamp, configured_wait: Millis) -> Self {
         let since = previous.and_then(|timer| timer.effective_since(now, configured_wait)).unwrap_or(now);
         let long_wait = previous.and_then(|timer| timer.long_wait);
-        Self { state: TimerState::Counting { since }, long_wait, is_above_threshold: false }
+        let pods = previous.and_then(|timer| timer.pods);
+        Self { state: TimerState::Counting { since }, long_wait, is_above_threshold: false, pods }
     }
 
     /// The timer of a node that is needed now. `None` once no time is left. For example, with a wait of 600 seconds, a

@@ -269,6 +269,8 @@ pub struct Machine {
     pub keep_reason: Option<KeepReason>,
     /// The start of the unneeded timer. The planner moves it forward to deduct time in which the machine was needed.
     pub unneeded_since: Option<Timestamp>,
+    /// When a pod last arrived or stopped, or else when the unneeded timer began. Only set for `consolidate_after`.
+    pub pods_changed_at: Option<Timestamp>,
     /// What the machine has cost so far beyond the best new nodes for its pods, from the last [`Decision::overspend`].
     pub overspend: Option<Overspend>,
     /// Since when the node has been observed as NotReady.
@@ -325,6 +327,7 @@ impl Machine {
             forced_replacement: None,
             keep_reason: None,
             unneeded_since: None,
+            pods_changed_at: None,
             overspend: None,
             unready_since: None,
             launched_at: None,

@@ -6,6 +6,8 @@
 
 use super::{has_annotation, is_handed_over, last_applied, not_saved_error, parse_annotation};
 use ostler_kube_client::fields::text;
+use ostler_model::cron::Cron;
+use ostler_model::kube::duration;
 use serde_json::{Map, Value, json};
 
 /// The annotation with the original budgets of a stopped NodePool.
@@ -58,12 +60,24 @@ pub(super) fn forbid_named_reason(budgets: &Value, reason: &str) -> bool {
 }
 
 fn permanent_zeros(budgets: &Value) -> impl Iterator<Item = &Value> {
-    budgets.as_array().into_iter().flatten().filter(|budget| is_zero(budget) && budget["schedule"].is_null())
+    budgets.as_array().into_iter().flatten().filter(|budget| is_zero(budget) && is_always_active(budget))
 }
 
-/// Whether the budgets together keep Karpenter from removing any healthy node.
+/// Whether Karpenter applies a budget at all times. That includes one such as `0 0 * * *` for `24h`, and one whose
+/// schedule never fires.
+pub fn is_always_active(budget: &Value) -> bool {
+    let Some(schedule) = budget["schedule"].as_str() else { return budget["schedule"].is_null() };
+    match (Cron::parse(schedule), duration::parse_millis(&text(&budget["duration"]))) {
+        (Some(cron), Some(duration)) => cron.never_fires() || cron.always_fires_within(duration),
+        _ => false,
+    }
+}
+
+/// Whether the budgets without a schedule keep Karpenter from removing any healthy node, as those of a handover do.
 pub(super) fn forbid_all_reasons(budgets: &Value) -> bool {
-    DEFAULT_REASONS.iter().all(|reason| forbid_reason(budgets, reason))
+    let unscheduled = budgets.as_array().into_iter().flatten().filter(|budget| budget["schedule"].is_null());
+    let unscheduled: Value = unscheduled.cloned().collect();
+    DEFAULT_REASONS.iter().all(|reason| forbid_reason(&unscheduled, reason))
 }
 
 /// Whether a handover has replaced the user's budgets in the spec with the zero budget.

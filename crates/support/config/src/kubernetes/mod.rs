@@ -26,9 +26,6 @@ use settings::{Budget, NodePool};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The longest `lasts` of a budget with a cron schedule. Each plan searches that far back for the schedule's last start.
-const SCHEDULED_BUDGET_MAX: ostler_model::Millis = ostler_model::Millis::secs(366 * 24 * 3600);
-
 /// Validates the settings of a Kubernetes workload, and converts them. Problems are reported through `cursor`, which
 /// points at the workload's section. A pool whose `requirements` select instance types gets its real offerings later.
 pub(crate) fn build_workload(
@@ -206,19 +203,34 @@ fn pool_headroom(name: &str, pool: &NodePool) -> Option<PoolHeadroom> {
 
 /// Reports the settings of a disruption budget that contradict its `schedule`, and start times that are ambiguous.
 fn check_budget(budget: &Budget, cursor: &Cursor<'_>) {
-    if budget.schedule.is_none() {
-        for window in &drain_budget(budget).windows {
+    let lasts = cursor.key("lasts");
+    let Some(cron) = &budget.schedule else {
+        let windows = drain_budget(budget).windows;
+        if windows.is_empty() && lasts.is_set() {
+            let message = format!("{lasts} has no effect, so the budget always applies");
+            lasts.warning(Code::Unlikely, message, "add `from`, `days` or `schedule`");
+        }
+        for window in &windows {
             schedule::check_clock_change(window, cursor);
         }
         return;
+    };
+
+    let schedule = cursor.key("schedule");
+    if cron.never_fires() {
+        schedule.error(Code::Conflict, format!("{schedule} never fires"), "name a date that exists");
+    }
+    // The default of 24 hours would make a daily schedule permanent.
+    if !lasts.is_set() {
+        let message = format!("{schedule} is set, but `lasts` is not");
+        schedule.error(Code::Conflict, message, "add how long the budget applies, such as `lasts: 8h`");
     }
 
     for setting in ["days", "from"].map(|key| cursor.key(key)).iter().filter(|setting| setting.is_set()) {
         let message = format!("{setting} is set, but so is `schedule`");
         setting.error(Code::Conflict, message, "write the days and the time into the cron expression");
     }
-    if budget.lasts > SCHEDULED_BUDGET_MAX {
-        let lasts = cursor.key("lasts");
+    if budget.lasts > ostler_model::cron::DURATION_MAX {
         let message = format!("{lasts} is longer than a year");
         lasts.error(Code::Conflict, message, "remove `schedule` for a budget that always applies");
     }

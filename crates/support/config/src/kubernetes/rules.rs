@@ -42,11 +42,11 @@ settings! {
         enabled: Option<bool> = ("the workload's");
         /// With `consolidate: false`, remove only nodes whose utilization is below this percentage.
         utilization_threshold: Option<u32> [0..=100] = ("the workload's");
-        /// How long a node must have been unneeded before it is removed.
+        /// How long a node must have been unneeded before it is removed. It replaces the workload's `empty` too.
         unneeded: Option<Millis> [0..=DAY] = ("the workload's");
-        /// The least time for which a node must have been unneeded, like Karpenter's `consolidateAfter`. The node waits
-        /// for the longer of this and Ostler's own wait, which is `empty` or `unneeded`. With this setting, the default
-        /// of `unneeded` is 5 minutes.
+        /// The least time for which a node must have been unneeded, with no pod arriving or stopping, like Karpenter's
+        /// `consolidateAfter`. The node waits for the longer of this and Ostler's own wait, which is `empty` or
+        /// `unneeded`. With this setting, the default of `unneeded` is 5 minutes.
         consolidate_after: Option<Millis> [0..=3650 * DAY] = ("none");
         /// Replace nodes with cheaper ones, in addition to removing unneeded nodes.
         consolidate: Option<bool> = ("the workload's");

@@ -238,8 +238,9 @@ settings! {
         days: BTreeSet<Day> = ("every day");
         /// Apply the limit from this time of day, for as long as `lasts` says.
         from: Option<TimeOfDay> = ("all day");
-        /// Apply the limit whenever this cron expression fires, for as long as `lasts` says. Use it instead of `days`
-        /// and `from` for dates, such as `0 0 20 dec *`.
+        /// Apply the limit whenever this cron expression fires, such as `"0 0 20 dec *"` or `"@daily"`. It needs
+        /// `lasts`, and replaces `days` and `from`. Its fields are minute, hour, date, month and weekday, where Sunday
+        /// is 0. Ranges must ascend. With both a date and a weekday, either is enough.
         schedule: Option<Cron> = ("`days` and `from`");
         /// How long the limit applies, starting at `from` or `schedule`.
         lasts: Millis = "24h";

@@ -34,6 +34,17 @@ fn of_pools() {
             "max_age: 1d, drain_first: true",
             ["max_age`", "`scale_down.enabled`"],
         ),
+        ("scale_down: {budgets: {b: {nodes: 0, schedule: '@daily'}}}", "", ["b.schedule`", "`lasts`"]),
+        (
+            "scale_down: {budgets: {b: {nodes: 0, schedule: '0 0 30 2 *', lasts: 1h}}}",
+            "",
+            ["b.schedule`", "never fires"],
+        ),
+        (
+            "scale_down: {budgets: {b: {nodes: 0, schedule: '@daily', lasts: 1h, days: [mon]}}}",
+            "",
+            ["b.days`", "`schedule`"],
+        ),
         ("", "drain_first: true", ["drain_first`", "`replace_outdated`"]),
         ("", "taints: ['a:NoSchedule'], rollout_taints: [a]", ["rollout_taints`", "`taints`"]),
     ] {

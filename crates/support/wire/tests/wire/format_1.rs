@@ -252,7 +252,16 @@ fn a_drain_and_a_back_off_that_are_under_way_go_on() {
 #[test]
 fn additions_to_the_memory_are_kept_whole() {
     let json = |text: &str| serde_json::from_str::<serde_json::Value>(text).expect("JSON");
-    for name in ["attempts", "attach-limits", "features", "moves", "moving-apps", "overspend", "relaunches"] {
+    for name in [
+        "attempts",
+        "attach-limits",
+        "features",
+        "moves",
+        "moving-apps",
+        "overspend",
+        "relaunches",
+        "stable-pods",
+    ] {
         let text = std::fs::read_to_string(file(&format!("additions/{name}.json"))).expect("a sample");
         let memory: Memory = memory_from_text(&text).expect("it can be read");
         assert_eq!(json(&memory_to_text(&memory)), json(&text), "{name}");

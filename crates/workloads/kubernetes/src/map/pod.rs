@@ -344,7 +344,10 @@ fn eviction_rules(meta: &ObjectMeta, spec: &core::PodSpec, started_at: Timestamp
         runs_once: spec.restart_policy.as_deref().is_some_and(|policy| policy != "Always"),
         grace: grace_secs.map_or(DEFAULT_GRACE_PERIOD, Millis::secs),
         ray_worker: moves::ray_worker(meta),
-        counts_as_daemon: annotation(meta, DAEMON_SET_POD) == Some("true"),
+        // A pod that is protected keeps its node all the same.
+        counts_as_daemon: annotation(meta, DAEMON_SET_POD) == Some("true")
+            && is_safe_to_evict != Some(false)
+            && do_not_disrupt.and_then(duration::parse_millis).is_none(),
         ..Eviction::default()
     }
 }

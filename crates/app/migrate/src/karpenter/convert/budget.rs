@@ -5,7 +5,7 @@ use super::Source;
 use crate::common::convert::{InvalidObject, format_duration};
 use ostler_kube_client::fields::text;
 use ostler_kube_client::label_value;
-use ostler_model::cron::Cron;
+use ostler_model::cron::{self, Cron};
 use ostler_model::kube::CONVERTED_FROM;
 use ostler_provider_nodeclaims::node_pool;
 use serde_json::{Map, Value, json};
@@ -14,8 +14,6 @@ use std::collections::BTreeSet;
 /// Each of Karpenter's disruption reasons, with Ostler's name for it.
 const REASONS: [(&str, &str); 4] =
     [("Empty", "empty"), ("Underutilized", "underused"), ("Drifted", "outdated"), ("Unhealthy", "unready")];
-/// The longest `lasts` of a budget with a schedule, in seconds.
-const DURATION_MAX: u64 = 366 * 24 * 3600;
 const BUDGETS_POINTER: &str = "/spec/disruption/budgets";
 
 /// Converts the budgets of one NodePool. If they are not known, `pool.rs` turns off scale-down.
@@ -43,9 +41,15 @@ pub(super) fn convert(source: &mut Source<'_>) -> Result<Vec<Value>, InvalidObje
     // Budgets of 0 stand for all settings that always forbid a removal. They never cover `outdated`, because nodes
     // still expire. `pool.rs` turns off only the renewal of drifted nodes.
     let pool = source.object;
-    if node_pool::keeps_nodes(pool) {
-        let reasons: &[&str] =
-            if node_pool::keeps_nodes_with_pods(pool) { &["empty", "underused"] } else { &["empty"] };
+    if node_pool::keeps_empty_nodes(pool) {
+        let mut reasons = vec!["empty"];
+        if node_pool::keeps_nodes_with_pods(pool) {
+            reasons.push("underused");
+        }
+        // Karpenter removes no node for a limit. It does shrink a static NodePool, whatever its budgets say.
+        if !node_pool::is_static(pool) {
+            reasons.push("over_max");
+        }
         converted.push(json!({ "nodes": "0", "reasons": reasons }));
     }
     if node_pool::forbids_repair(pool, source.installation.node_repair) {
@@ -83,7 +87,7 @@ fn convert_budget(
         converted["reasons"] = json!(reasons);
     }
 
-    if budget["schedule"].is_null() {
+    if node_pool::is_always_active(budget) {
         // The caller converts `nodes: 0`, and `nodes: 100%` restricts nothing.
         let is_needed = !node_pool::is_zero(budget) && nodes != "100%";
         return Ok(is_needed.then_some(converted));
@@ -98,8 +102,8 @@ fn convert_budget(
         return Ok(Some(json!({ "nodes": "0" })));
     }
 
-    // A schedule that fires every year is always in force with a longer duration.
-    if seconds <= DURATION_MAX {
+    // Only a schedule for 29 February can have gaps with a longer duration. It is taken to have none.
+    if seconds <= cron::DURATION_MAX.0 / 1000 {
         converted["schedule"] = schedule.into();
         converted["lasts"] = format_duration(seconds);
     }

@@ -84,16 +84,22 @@ pub async fn node_pools(client: &kube::Client) -> Result<Vec<Value>, KubeError> 
     Ok(pools)
 }
 
-/// Reads the input of [`configuration`]: all NodePools, their node classes, Karpenter's Service and pods, the NodeOverlays,
-/// and the nodes with GPU time slicing. Only the NodePools are required; other objects that cannot be read are left out.
+/// Reads the input of [`configuration`]: all NodePools, and their [`related_objects`].
 ///
 /// # Errors
 /// There is no connection, no Karpenter, or no permission.
 pub async fn objects(connection: &Connection) -> Result<Vec<Value>, KubeError> {
     let client = connection.client()?;
-    let mut objects = node_pools(&client).await?;
+    let pools = node_pools(&client).await?;
+    let related = related_objects(&client, &pools).await;
+    Ok([pools, related].concat())
+}
 
-    let classes = objects.iter().map(|pool| &pool["spec"]["template"]["spec"]["nodeClassRef"]);
+/// Reads the node classes of these NodePools, Karpenter's Service and pods, the NodeOverlays, and the nodes with GPU time
+/// slicing. Objects that cannot be read are left out.
+pub(super) async fn related_objects(client: &kube::Client, node_pools: &[Value]) -> Vec<Value> {
+    let mut objects = Vec::new();
+    let classes = node_pools.iter().map(|pool| &pool["spec"]["template"]["spec"]["nodeClassRef"]);
     let classes: BTreeSet<_> = classes.filter_map(|class| NodeClass::deserialize(class).ok()).collect();
     for class in &classes {
         if let Some(found) = ostler_provider_nodeclaims::node_class::read(client.clone(), class).await {
@@ -101,11 +107,12 @@ pub async fn objects(connection: &Connection) -> Result<Vec<Value>, KubeError> {
         }
     }
 
-    objects.extend(crate::karpenter::service::find(&client).await.ok().flatten());
-    objects.extend(installation::list_objects(&client).await.unwrap_or_default());
-    let time_sliced = Api::<Node>::all(client).list(&ListParams::default().labels(GPU_REPLICAS)).await;
+    objects.extend(crate::karpenter::service::find(client).await.ok().flatten());
+    objects.extend(installation::list_objects(client).await.unwrap_or_default());
+    let time_sliced =
+        Api::<Node>::all(client.clone()).list(&ListParams::default().labels(GPU_REPLICAS)).await;
     objects.extend(time_sliced.into_iter().flatten().map(|node| json!(node)));
-    Ok(objects)
+    objects
 }
 
 /// Converts the NodePools among the objects. `None` if there are none. `types` is the user's `--instance-types`.
@@ -231,18 +238,28 @@ pub(crate) fn convert_followed(
     Ok(ConvertedNodePool { pool, budgets, notes: source.notes })
 }
 
-/// The notes of a conversion that depend only on the NodePool itself, such as those about unknown fields.
-pub(crate) fn notes_on_fields(node_pool: &Value) -> Vec<String> {
+/// The notes that [`convert_followed`] would have, as far as they are known without the provider's settings.
+pub(super) fn notes_for_preview(
+    node_pool: &Value,
+    objects: &[Value],
+    installation: &Installation,
+) -> Vec<String> {
     // The items of a list may lack their type.
     let mut node_pool = node_pool.clone();
     node_pool["apiVersion"] = "karpenter.sh/v1".into();
 
-    let installation = Installation::default();
-    let mut source = Source::new(0, &node_pool, &installation);
+    let mut source = Source { is_followed: true, ..Source::new(0, &node_pool, installation) };
     if let Err(invalid) = source.check(&Map::new()).and_then(|()| budget::convert(&mut source)) {
         source.note(&invalid.message);
     }
-    source.notes
+
+    // Only the instance types of AWS are built in. If none of them suits the NodePool, the provider may list others.
+    let notes_on_fields = source.notes.clone();
+    if offerings::is_on_aws(&node_pool) && pool::convert(&mut source, None, objects).is_ok() {
+        source.notes
+    } else {
+        notes_on_fields
+    }
 }
 
 /// The object that is being converted, with accessors that name its fields by JSON pointers.

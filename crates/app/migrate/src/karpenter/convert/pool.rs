@@ -330,7 +330,7 @@ fn set_scale_down(source: &mut Source<'_>, pool: &mut Value) -> Result<(), Inval
         pool["max_age"] = format_duration(age);
         if is_static && pool["renewal_room"].is_null() {
             pool["drain_first"] = true.into();
-            source.note("its `limits.nodes` leave no room for a replacement, so a node is drained before its replacement is launched");
+            source.note("its size leaves no room for a replacement, so a node is drained before its replacement is launched");
         }
     }
     Ok(())

@@ -1,7 +1,8 @@
 //! Tests that NodePools are converted to a configuration that Ostler accepts.
 
 use crate::common::convert::Converted;
-use crate::karpenter::convert::{InstanceTypes, configuration};
+use crate::karpenter::convert::{InstanceTypes, configuration, convert_followed, notes_for_preview};
+use crate::karpenter::installation::Installation;
 use expect_test::expect;
 use ostler_config::{WorkloadConfig, load_manifests};
 use ostler_model::Offering;
@@ -128,11 +129,12 @@ fn each_node_pool_keeps_its_settings() {
         # docs/providers/karpenter.md shows how to switch with `ostler handover`, and how to go back.
         #
         # Not converted, or not exactly:
-        # - NodePool general: `minValues` of karpenter.k8s.aws/instance-generation is left out. Ostler names the cheapest offerings, and tries others if they are refused
-        # - NodePool general: EC2NodeClass default was not found, so the default disk and pod limit are assumed. If it has others, set `resources` of the pool
+        # - NodePools general, database: EC2NodeClass default was not found, so the default disk and pod limit are assumed. If it has others, set `resources` of the pool
         # - NodePool general: it has a weight and a limit. If these stand for a Savings Plan or Reserved Instances, add `prepaid: true`; see docs/guides/machines.md
-        # - NodePool database: EC2NodeClass default was not found, so the default disk and pod limit are assumed. If it has others, set `resources` of the pool
+        # - NodePool general: If a requirement has `minValues`, Karpenter launches a node only if that many values suit the pod. Ostler ignores it, and tries other types if the cheapest are refused. To change that: `max_spot_share` spreads spot nodes over types and zones
+        # - NodePool general: If Karpenter has the feature gate `NodeRepair`, which Ostler could not find out, Karpenter replaces nodes with conditions such as `KernelReady=False`. Ostler keeps those nodes. To change that: list the conditions in `repair.conditions`
         # - Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`
+        # - Nodes that have drifted from their NodePool are renewed only with `replace_outdated`, also if they did so before the switch
         # - Live prices come from http://karpenter.kube-system:8080/metrics, which works only inside the cluster. Correct `prices_url` if Karpenter is elsewhere
         # - The prices of --instance-types are not copied. To use them, set `prices_file`
         workloads:
@@ -148,7 +150,7 @@ fn each_node_pool_keeps_its_settings() {
                 requirements:
                 - {key: node.kubernetes.io/instance-type, operator: In, values: [m7g.large]}
                 - {key: karpenter.sh/capacity-type, operator: In, values: [on-demand, spot]}
-                scale_down: {enabled: false}
+                scale_down: {consolidate: false, utilization_threshold: 0}
                 template:
                   node_class: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}
                   node_pool: {name: database}
@@ -172,14 +174,16 @@ fn each_node_pool_keeps_its_settings() {
                   node_pool: {name: general}
             scale_down:
               budgets:
+                database-1: {labels: {ostler.dev/nodepool: database}, nodes: "10%"}
+                database-2: {labels: {ostler.dev/nodepool: database}, nodes: "0", reasons: [empty, underused, over_max]}
+                database-3: {labels: {ostler.dev/nodepool: database}, nodes: "0", reasons: [unready]}
                 general-1: {labels: {ostler.dev/nodepool: general}, nodes: "10%"}
                 general-2:
-                  days: [mon, tue, wed, thu, fri]
-                  from: "09:00"
                   labels: {ostler.dev/nodepool: general}
                   lasts: "8h"
                   nodes: "0"
                   reasons: [underused]
+                  schedule: "0 9 * * mon-fri"
               local_storage: true
         providers:
           karpenter:
@@ -483,4 +487,18 @@ fn requirements_that_pods_select_become_labels() {
     let expected = ["windows a 2 spot", "windows a 3 spot", "windows b 2 spot", "windows b 3 spot"];
     assert_eq!(found.iter().map(labels).collect::<Vec<_>>(), expected);
     assert!(!notes.contains("team"), "{notes}");
+}
+
+#[test]
+fn a_preview_has_the_notes_of_a_followed_node_pool() {
+    let mut object = requiring(&[("kubernetes.io/os", "In", &["linux", "windows"])]);
+    object["spec"]["surge"] = 1.into();
+    let installation = Installation::default();
+
+    let notes = notes_for_preview(&object, &[], &installation);
+    assert_eq!(notes, convert_followed(&object, &[], None, &installation).unwrap().notes);
+    assert!(
+        notes.concat().contains("only Linux nodes") && notes.concat().contains("spec.surge"),
+        "{notes:?}"
+    );
 }

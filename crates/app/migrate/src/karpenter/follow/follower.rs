@@ -57,7 +57,7 @@ struct Attempt {
     input: Value,
     /// Why the conversion failed. `None` if it succeeded.
     error: Option<String>,
-    /// Why the NodePool's budgets are not known, if they are not.
+    /// Why the NodePool's budgets are lost or cannot be read, if that is so.
     unknown_budgets: Option<String>,
     /// What the converter had to leave out.
     notes: Vec<String>,
@@ -221,11 +221,6 @@ impl Follower {
             }
         }
 
-        // Karpenter may not have replaced all drifted nodes before the handover, so that counts as a change too.
-        if changed_at.is_none() && state(node_pool) == State::HandedOver {
-            changed_at = format_time(now);
-        }
-
         // Validate this pool alone with the file, so that an error is attributed to its NodePool.
         let workload = convert::build_workload(
             Map::from_iter([(name.to_owned(), pool.clone())]),
@@ -384,9 +379,7 @@ fn state(node_pool: &Value) -> State {
 
 fn schedule_error(node_pool: &Value) -> Option<String> {
     let schedule = convert::unreadable_schedule(node_pool)?;
-    Some(format!(
-        "the schedule `{schedule}` of a budget is no cron expression such as `0 9 * * mon-fri`, or never fires"
-    ))
+    Some(format!("the schedule `{schedule}` of a budget is no cron expression such as `0 9 * * mon-fri`"))
 }
 
 /// Everything that the conversion of a NodePool depends on. The status is left out, because it changes with every node.

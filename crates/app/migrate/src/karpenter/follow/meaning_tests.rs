@@ -45,13 +45,21 @@ fn differences(objects: &[Value]) -> Vec<String> {
 
 #[test]
 fn no_setting_stops_expiry() {
+    let scheduled_zero =
+        |schedule| json!({"budgets": [{"nodes": "0", "schedule": schedule, "duration": "24h"}]});
     for (disruption, gates, expected) in [
-        (json!({"consolidateAfter": "Never"}), "", &["empty", "underused", "unready"][..]),
-        (json!({"consolidateAfter": "Never"}), "NodeRepair=true", &["empty", "underused"]),
-        (json!({"budgets": [{"nodes": "0"}]}), "NodeRepair=true", &["empty", "underused"]),
-        (json!({"budgets": [{"nodes": "0", "reasons": ["Empty"]}]}), "NodeRepair=true", &["empty"]),
+        (json!({"consolidateAfter": "Never"}), "", &["empty", "underused", "over_max", "unready"][..]),
+        (json!({"consolidateAfter": "Never"}), "NodeRepair=true", &["empty", "underused", "over_max"]),
+        (json!({"budgets": [{"nodes": "0"}]}), "NodeRepair=true", &["empty", "underused", "over_max"]),
+        (
+            json!({"budgets": [{"nodes": "0", "reasons": ["Empty"]}]}),
+            "NodeRepair=true",
+            &["empty", "over_max"],
+        ),
         (json!({"budgets": [{"nodes": "0", "reasons": ["Unhealthy"]}]}), "NodeRepair=true", &["unready"]),
         (json!({"consolidateAfter": "48h"}), "", &[]),
+        (scheduled_zero("0 0 * * *"), "NodeRepair=true", &["empty", "underused", "over_max"]),
+        (scheduled_zero("0 0 30 2 *"), "NodeRepair=true", &["empty", "underused", "over_max"]),
     ] {
         let policy = policy(&[with_disruption(disruption.clone()), karpenter(gates)]);
         assert_eq!(forbidden(&policy, minute(0)), expected, "{disruption}");
@@ -84,24 +92,18 @@ fn an_unreadable_schedule_keeps_the_last_good_settings() {
     assert!(settings.warnings[0].contains("keeps all of its nodes"), "{:?}", settings.warnings);
 
     follower.update(&with_schedule("0 0 * * 6"), minute(1));
-    follower.update(&with_schedule("0 0 31 2 *"), minute(2));
+    follower.update(&with_schedule("0 0 * * fri-mon"), minute(2));
     let settings = follower.settings();
     assert_eq!(settings.workload["scale_down"]["budgets"]["general-1"]["schedule"], "0 0 * * 6");
-    assert!(settings.warnings[0].contains("`0 0 31 2 *`"), "{:?}", settings.warnings);
+    assert!(settings.warnings[0].contains("`0 0 * * fri-mon`"), "{:?}", settings.warnings);
 }
 
 #[test]
-fn the_handover_counts_as_a_change_only_once() {
-    let mut follower = Follower::new(file(""), SavedSettings::default());
-    let mut changed_at = |pool: Value, at| {
-        follower.update(&Observation::from_objects(&cluster(&[pool])), minute(at));
-        follower.settings().workload["pools"]["general"]["template"]["node_pool"]["changed_at"].clone()
-    };
-
-    assert_eq!(changed_at(with_disruption(json!({})), 1), Value::Null);
-    assert_eq!(changed_at(handed_over(with_disruption(json!({}))), 2), "1970-01-01T00:02:00Z");
-    let edited = handed_over(with_disruption(json!({"consolidateAfter": "1h"})));
-    assert_eq!(changed_at(edited, 3), "1970-01-01T00:02:00Z");
+fn a_pod_that_has_ended_shows_no_feature_gates() {
+    let mut ended = karpenter("NodeRepair=true");
+    ended["status"]["phase"] = "Failed".into();
+    let objects = [node_pool("general", "m7i.large"), ended, karpenter("")];
+    assert!(policy(&objects).repair.conditions.is_empty());
 }
 
 #[test]

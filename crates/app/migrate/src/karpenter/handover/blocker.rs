@@ -95,9 +95,7 @@ fn annotation_blocker(options: &Handover, old_node: &OldNode) -> Option<String> 
 fn node_pool_blocker(options: &Handover, claim: &DynamicObject, pools: &[Value]) -> Option<String> {
     let pool_name = claim.labels().get(if options.is_to_karpenter { CONVERTED_FROM } else { NODE_POOL })?;
     let pool = pools.iter().find(|pool| name(pool) == pool_name)?;
-    let is_protected = node_pool::keeps_nodes(pool)
-        || node_pool::forbids(pool, "Underutilized")
-        || pool["spec"]["disruption"]["consolidationPolicy"] == "WhenEmpty";
+    let is_protected = node_pool::keeps_empty_nodes(pool) || node_pool::keeps_nodes_with_pods(pool);
     (is_protected && !options.all).then(|| {
         format!(
             "NodePool {pool_name} does not let pods be moved; --all moves them, within their disruption budgets"

@@ -11,7 +11,7 @@ use crate::headroom::GrowthHistory;
 use crate::memory::unneeded::TimerState;
 use crate::memory::{
     ActiveChange, FailedDrains, KubeMemory, LastMove, LearnedNode, NodeMemory, Nodes, ScanProgress,
-    UnneededTimer, UnscheduledPods,
+    StablePods, UnneededTimer, UnscheduledPods,
 };
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -36,6 +36,8 @@ pub(in crate::memory) struct StoredKube {
     /// The wait before each node's removal, if the scaling policy has made it longer than configured.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     long_waits: BTreeMap<NodeId, Millis>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    stable_pods: BTreeMap<NodeId, StablePods>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     overspend: BTreeMap<NodeId, Overspend>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -147,6 +149,7 @@ impl From<KubeMemory> for StoredKube {
                 .collect(),
             waste_fades_at: values_by_node(nodes, |node| node.unneeded?.expires_at()),
             long_waits: values_by_node(nodes, |node| node.unneeded?.long_wait),
+            stable_pods: values_by_node(nodes, |node| node.unneeded?.pods),
             overspend: values_by_node(nodes, |node| node.overspend),
             unready_since: values_by_node(nodes, |node| node.unready_since),
             broken_since: values_by_node(nodes, |node| node.broken_since),
@@ -186,7 +189,8 @@ impl From<StoredKube> for KubeMemory {
         let timers = decaying.chain(counting).map(|(id, state)| {
             let long_wait = stored.long_waits.get(&id).copied();
             let is_above_threshold = stored.used.contains(&id);
-            (id, UnneededTimer { state, long_wait, is_above_threshold })
+            let pods = stored.stable_pods.get(&id).copied();
+            (id, UnneededTimer { state, long_wait, is_above_threshold, pods })
         });
 
         let mut nodes = Nodes::default();

@@ -171,7 +171,7 @@ impl<'a> Candidates<'a> {
         let overspend = target_price::update_overspend(sim, templates, &pod_costs, &groups);
         let rules = RuleContext::new(sim, keep::machines_awaiting_pods(sim, &decision.placed));
         let mut blocking_pending_pods = keep::blocking_pending_pods(sim, &decision.placed);
-        let last_change = sim.input.cluster.pods.iter().map(|pod| pod.created_at).max().unwrap_or_default();
+        let newest_pod_at = sim.input.cluster.pods.iter().map(|pod| pod.created_at).max().unwrap_or_default();
 
         let mut machines = Vec::with_capacity(sim.input.machines.len());
         for machine in sim.input.machine_indices() {
@@ -195,7 +195,7 @@ impl<'a> Candidates<'a> {
                 temporary_blocker,
                 blocking_pending_pod: blocking_pending_pods.remove(&machine),
                 receives_evicted_pods: scale_up.drain_receivers.contains(&machine),
-                is_waiting: is_waiting(sim, machine, last_change),
+                is_waiting: is_waiting(sim, machine, newest_pod_at),
                 is_never_consolidated: sim.input.node(machine).is_some_and(|node| {
                     let is_always_forbidden = |reason| {
                         let covers =
@@ -349,13 +349,13 @@ impl<'a> Candidates<'a> {
     }
 }
 
-/// Computes [`Candidate::is_waiting`]. `last_change` is when the newest pod of the cluster was created.
+/// Computes [`Candidate::is_waiting`]. `newest_pod_at` is when the newest pod of the cluster was created.
 ///
 /// The choice of machines depends on the order in which they are tried, so a choice that changed the order could undo
 /// itself in the next plan. A machine therefore moves to the front only once a pod has been created since it was chosen.
 /// Until then, each plan keeps the same order, and repeats the choice.
-fn is_waiting(sim: &Simulation<'_>, machine: MachineIx, last_change: Timestamp) -> bool {
-    sim.machine(machine).unneeded_since.is_some_and(|since| since < last_change.min(sim.input.now))
+fn is_waiting(sim: &Simulation<'_>, machine: MachineIx, newest_pod_at: Timestamp) -> bool {
+    sim.machine(machine).unneeded_since.is_some_and(|since| since < newest_pod_at.min(sim.input.now))
 }
 
 /// Computes [`Candidate::efficiency`]. If the machine's price or the cost of a pod is unknown, returns its utilization.

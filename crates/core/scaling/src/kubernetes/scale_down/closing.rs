@@ -18,12 +18,13 @@
 use super::candidates::Candidates;
 use super::drain_simulator::DrainSimulator;
 use super::verdict::Verdict;
+use super::waiting;
 use crate::fleet::{MachineIx, Stage};
 use crate::kubernetes::mix;
 use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
 use crate::kubernetes::scheduler::cluster::NodeIx;
 use crate::kubernetes::simulation::{NodeOrigin, Simulation};
-use crate::kubernetes::types::{CloseReason, Decision, KeepReason, PlannedNode};
+use crate::kubernetes::types::{CloseReason, Decision, KeepReason, PlannedNode, RemovalWait};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::SpecIx;
@@ -320,12 +321,19 @@ fn reason_to_close_for_removal(
         });
     }
 
+    // A node is closed when its wait is over. If the wait ends with `consolidate_after`, each new pod would restart it,
+    // so the node is closed at once.
+    if let Some(RemovalWait { ends_at, .. }) = candidate.removal_wait
+        && (ends_at <= input.now || ends_at == waiting::earliest_removal(sim, machine))
+    {
+        return Some(CloseReason::Unneeded);
+    }
+
     // Drains are simulated with all unneeded nodes closed, so during a drain these are closed before their wait ends.
     let is_unneeded = matches!(candidate.verdict, Verdict::Unneeded(_));
-    let has_waited = candidate.removal_wait.is_some_and(|removal_wait| removal_wait.ends_at <= input.now);
     // Without consolidation, a single new pod ends the wait of an empty node, so that node is closed at once.
     let must_stay_empty = !input.may_consolidate(machine) && !sim.has_movable_pods(machine);
-    (has_waited || (is_unneeded && (pods_are_moving || must_stay_empty))).then_some(CloseReason::Unneeded)
+    (is_unneeded && (pods_are_moving || must_stay_empty)).then_some(CloseReason::Unneeded)
 }
 
 /// Whether a PodDisruptionBudget blocks the machine's drain, and none of its pods has another eviction blocker.

@@ -54,12 +54,14 @@ pub(super) fn removal_wait(
     RemovalWait { unneeded_since: since, ends_at, hourly_saving: per_hour }
 }
 
-/// When the machine will have been unneeded for its pool's `consolidate_after`. Nothing shortens or lengthens that time.
+/// When the machine will have been unneeded for its pool's `consolidate_after`. As in Karpenter, that time begins again
+/// whenever a pod arrives or stops, so a node that has just run a Job stays warm for the next one.
 pub(super) fn earliest_removal(sim: &Simulation<'_>, machine: MachineIx) -> Timestamp {
     let Some(least_wait) = sim.input.pool_rules(machine).and_then(|rules| rules.consolidate_after) else {
         return Timestamp::default();
     };
-    sim.machine(machine).unneeded_since.unwrap_or(sim.input.now) + least_wait
+    let machine = sim.machine(machine);
+    machine.unneeded_since.max(machine.pods_changed_at).unwrap_or(sim.input.now) + least_wait
 }
 
 /// When a machine with pods will have been unneeded for the configured `unneeded` time, without any extension.
