@@ -101,7 +101,8 @@ fn replica(pod: &Pod) -> Option<Replica> {
     })
 }
 
-/// Whether the pod serves the API on [`OPEN_PORT`] too. It then counts as two replicas, and the first to answer is used.
+/// Whether the pod serves the API on [`OPEN_PORT`] too. It then counts as two replicas, and the first to answer is
+/// used.
 fn has_open_port(pod: &Pod, replica: &Replica) -> bool {
     let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
     let mut ports = containers

@@ -8,7 +8,8 @@ use jiff::ToSpan;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-/// The longest duration of a window with a cron schedule. Each plan searches that far back for the schedule's last start.
+/// The longest duration of a window with a cron schedule. Each plan searches that far back for the schedule's last
+/// start.
 pub const DURATION_MAX: Millis = Millis::secs(366 * 24 * 3600);
 
 const MONTHS: [&str; 12] =
@@ -78,7 +79,8 @@ impl Cron {
         !has_real_date && self.weekdays.is_wildcard
     }
 
-    /// Whether the schedule, read in UTC, always fires again within `period`. For example, `0 0 * * *` does within 24 hours.
+    /// Whether the schedule, read in UTC, always fires again within `period`. For example, `0 0 * * *` does within 24
+    /// hours.
     pub fn always_fires_within(&self, period: Millis) -> bool {
         let period = period.0 / 60_000;
         let is_firing =

@@ -1,5 +1,5 @@
-//! The newest Karpenter decides what a NodePool means. Each situation of `situations.yaml` runs twice in one cluster: its
-//! NodePool `k-NAME` stays with Karpenter, and `o-NAME` is handed over to an Ostler that follows the NodePools.
+//! The newest Karpenter decides what a NodePool means. Each situation of `situations.yaml` runs twice in one cluster:
+//! its NodePool `k-NAME` stays with Karpenter, and `o-NAME` is handed over to an Ostler that follows the NodePools.
 //! `SITUATION=NAME` runs only one.
 
 mod situation;

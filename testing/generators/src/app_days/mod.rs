@@ -1,8 +1,8 @@
 //! Days without faults on which nodes are renewed and consolidated, and on which every app must stay available.
 //!
 //! A day lasts six to twelve hours. Its cluster has about 10 to 50 nodes, in pools that are converted from Karpenter's
-//! NodePools. Its apps start and stop slowly, have topology spread constraints, and scale. A [steady day](steady_scenario)
-//! has the same kinds of pools and apps.
+//! NodePools. Its apps start and stop slowly, have topology spread constraints, and scale. A [steady
+//! day](steady_scenario) has the same kinds of pools and apps.
 
 mod apps;
 mod node_pools;

@@ -1,7 +1,8 @@
 //! The cases in which Ostler treats a NodePool differently from Karpenter, and which NodePools each of them concerns.
 //!
-//! `ostler status`, `ostler handover` and `ostler init` show these. `testing/e2e/tests/node_pool_oracle/situations.yaml`
-//! runs them under the real Karpenter, and the table in `docs/providers/karpenter.md` is generated from both.
+//! `ostler status`, `ostler handover` and `ostler init` show these.
+//! `testing/e2e/tests/node_pool_oracle/situations.yaml` runs them under the real Karpenter, and the table in
+//! `docs/providers/karpenter.md` is generated from both.
 
 use super::convert::{self, requirement};
 use super::installation::Installation;

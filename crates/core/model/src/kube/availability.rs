@@ -22,8 +22,8 @@ use serde::{Deserialize, Serialize};
 const REPLICAS_PER_UNAVAILABLE: u32 = 4;
 /// How long a controller may take to create a successor. If a replica is missing for longer, the app was scaled down.
 const SUCCESSOR_DELAY_MAX: Millis = Millis::secs(30);
-/// How long an app is remembered after its successors are ready. A pod that crashes soon after its start looks ready for
-/// a moment, and must not be excused at the next drain.
+/// How long an app is remembered after its successors are ready. A pod that crashes soon after its start looks ready
+/// for a moment, and must not be excused at the next drain.
 const PROBATION: Millis = Millis::secs(300);
 /// A replica that is still unscheduled at this age counts as unschedulable.
 pub const UNSCHEDULABLE_AFTER: Millis = Millis::secs(10);
@@ -51,9 +51,9 @@ pub struct ReadyMinimum {
 }
 
 impl ReadyMinimum {
-    /// The minimum now, given the creation times of the replicas that are unready now. It is one higher for each excused
-    /// replica that has become ready since the plan. If the plan saw 2 of 8 replicas ready and allowed one eviction, the
-    /// drain must not evict 7 because the other 6 have started in the meantime.
+    /// The minimum now, given the creation times of the replicas that are unready now. It is one higher for each
+    /// excused replica that has become ready since the plan. If the plan saw 2 of 8 replicas ready and allowed one
+    /// eviction, the drain must not evict 7 because the other 6 have started in the meantime.
     pub fn given_unready(self, created_at: impl Iterator<Item = Timestamp>) -> u32 {
         let still_excused = created_at.filter(|&at| at <= self.excused_until).count() as u32;
         self.count + self.excused.saturating_sub(still_excused)

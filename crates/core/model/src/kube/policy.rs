@@ -362,7 +362,8 @@ impl KubePolicy {
         overridden.unwrap_or(self.unneeded)
     }
 
-    /// Whether a budget of zero nodes forbids drains of a node with these labels, for the reasons that `covers` accepts.
+    /// Whether a budget of zero nodes forbids drains of a node with these labels, for the reasons that `covers`
+    /// accepts.
     pub fn forbids_drains(
         &self,
         labels: &Labels,

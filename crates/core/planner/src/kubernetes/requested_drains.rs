@@ -27,8 +27,8 @@ pub(super) fn wait_for_launches(draft: &mut Draft<'_>, prepared: &PreparedInput<
             continue;
         }
 
-        // Do not wait for a launch of an offering that the provider refuses, or for one that waits for this very node to
-        // free a limit.
+        // Do not wait for a launch of an offering that the provider refuses, or for one that waits for this very node
+        // to free a limit.
         let mut suitable = offerings_suiting_pods_on(draft, input.policy, input.cluster, node);
         for offering in input.offerings.iter().filter(|offering| offering.is_refused) {
             suitable.remove(&offering.id);

@@ -1,5 +1,5 @@
-//! The simulator's `apps` invariant check: the apps of a Kubernetes cluster stay available during Ostler's drains. They keep
-//! their ready replicas and their topology domains, and none of their pods stays pending.
+//! The simulator's `apps` invariant check: the apps of a Kubernetes cluster stay available during Ostler's drains. They
+//! keep their ready replicas and their topology domains, and none of their pods stays pending.
 //!
 //! This holds only without faults and without tight maximums, so the check is not among the default ones.
 

@@ -130,8 +130,8 @@ impl SimKube {
             let app = &self.apps[&pod.app];
             let has_run_before = self.lowest_available.contains_key(&pod.app);
             let is_load_unchanged = audit.last_creation_at + TIME_TO_RESTORE_ROOM + app.grace_period < now;
-            // If no node was drained while the predecessor stopped, Ostler has taken no room away. The successors of two
-            // StatefulSets can still take each other's.
+            // If no node was drained while the predecessor stopped, Ostler has taken no room away. The successors of
+            // two StatefulSets can still take each other's.
             let follows_drain = audit.last_drain_at.is_some_and(|at| now.since(at) <= app.grace_period);
             if app.is_stateful_set() && has_run_before && is_load_unchanged && follows_drain {
                 audit.harms.push(format!("no room was kept for {name} while its predecessor stopped"));

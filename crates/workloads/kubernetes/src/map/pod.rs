@@ -285,7 +285,8 @@ fn scheduler_hold_reason(spec: &core::PodSpec, status: Option<&core::PodStatus>)
     match reason {
         "Unschedulable" => None,
         // The scheduler has not tried the pod yet. `SchedulingGated` stays for a moment after the last gate is removed.
-        // Ostler can predict the default scheduler's answer, but another one may have machines of its own, like Fargate.
+        // Ostler can predict the default scheduler's answer, but another one may have machines of its own, like
+        // Fargate.
         "" | "SchedulingGated" if scheduler == DEFAULT_SCHEDULER || is_bound => None,
         "" | "SchedulingGated" => {
             Some(format!("its scheduler {scheduler} has not called it unschedulable").into())

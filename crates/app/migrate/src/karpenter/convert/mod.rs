@@ -44,8 +44,8 @@ const KNOWN_FIELDS: [(&str, &[&str]); 5] = [
         &["nodeClassRef", "requirements", "taints", "startupTaints", "expireAfter", "terminationGracePeriod"],
     ),
 ];
-/// The node conditions, other than `Ready`, for which each of Karpenter's providers replaces a node with the feature gate
-/// `NodeRepair`. The key is the API group of the provider's node classes.
+/// The node conditions, other than `Ready`, for which each of Karpenter's providers replaces a node with the feature
+/// gate `NodeRepair`. The key is the API group of the provider's node classes.
 const REPAIR_CONDITIONS: [(&str, &[&str]); 2] = [
     (
         "karpenter.k8s.aws",
@@ -95,8 +95,8 @@ pub async fn objects(connection: &Connection) -> Result<Vec<Value>, KubeError> {
     Ok([pools, related].concat())
 }
 
-/// Reads the node classes of these NodePools, Karpenter's Service and pods, the NodeOverlays, and the nodes with GPU time
-/// slicing. Objects that cannot be read are left out.
+/// Reads the node classes of these NodePools, Karpenter's Service and pods, the NodeOverlays, and the nodes with GPU
+/// time slicing. Objects that cannot be read are left out.
 pub(super) async fn related_objects(client: &kube::Client, node_pools: &[Value]) -> Vec<Value> {
     let mut objects = Vec::new();
     let classes = node_pools.iter().map(|pool| &pool["spec"]["template"]["spec"]["nodeClassRef"]);

@@ -48,8 +48,8 @@ pub(super) struct Candidate {
     pub(super) blocking_pending_pod: Option<KeepReason>,
     /// Whether a drain that is in progress, or begins in this plan, moves pods to the machine.
     pub(super) receives_evicted_pods: bool,
-    /// Whether the machine was chosen for removal or replacement before the cluster last changed, and its unneeded timer
-    /// still has time on it. Such machines are examined first, so a choice stays for as long as it is possible.
+    /// Whether the machine was chosen for removal or replacement before the cluster last changed, and its unneeded
+    /// timer still has time on it. Such machines are examined first, so a choice stays for as long as it is possible.
     /// Otherwise similar nodes would take turns at being the unneeded one, and no timer would ever run out.
     pub(super) is_waiting: bool,
     /// Whether budgets of zero nodes always forbid removing the machine to save money, as for a NodePool with
@@ -352,8 +352,8 @@ impl<'a> Candidates<'a> {
 /// Computes [`Candidate::is_waiting`]. `newest_pod_at` is when the newest pod of the cluster was created.
 ///
 /// The choice of machines depends on the order in which they are tried, so a choice that changed the order could undo
-/// itself in the next plan. A machine therefore moves to the front only once a pod has been created since it was chosen.
-/// Until then, each plan keeps the same order, and repeats the choice.
+/// itself in the next plan. A machine therefore moves to the front only once a pod has been created since it was
+/// chosen. Until then, each plan keeps the same order, and repeats the choice.
 fn is_waiting(sim: &Simulation<'_>, machine: MachineIx, newest_pod_at: Timestamp) -> bool {
     sim.machine(machine).unneeded_since.is_some_and(|since| since < newest_pod_at.min(sim.input.now))
 }

@@ -98,8 +98,8 @@ impl PoolGroups {
             && !self.has_new_pods(sim, machine)
     }
 
-    /// Whether the machine's removal for this cause should wait, because the nodes and pods that justify it are about to
-    /// change. Only removals that save money wait. An idle node moves no pods, so it waits only for a drain in
+    /// Whether the machine's removal for this cause should wait, because the nodes and pods that justify it are about
+    /// to change. Only removals that save money wait. An idle node moves no pods, so it waits only for a drain in
     /// transition.
     pub(super) fn is_about_to_change(
         &self,

@@ -72,8 +72,8 @@ pub(super) fn end_of_unneeded_time(sim: &Simulation<'_>, machine: MachineIx) -> 
 /// How long a machine waits while pods are being created and deleted, or zero if the usual wait applies.
 ///
 /// Under a changing load, a machine often becomes empty or needed without any eviction. So the more pods a change would
-/// move for its saving, the longer it waits. If the pods cost half of the saving, the wait is twice the `unneeded` time. It
-/// is at most `wait_factor_max` times that.
+/// move for its saving, the longer it waits. If the pods cost half of the saving, the wait is twice the `unneeded`
+/// time. It is at most `wait_factor_max` times that.
 fn extended_wait(
     sim: &Simulation<'_>,
     candidates: &Candidates<'_>,

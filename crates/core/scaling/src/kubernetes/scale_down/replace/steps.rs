@@ -40,8 +40,8 @@ impl ReplacementSearch<'_, '_> {
         turns
     }
 
-    /// The [first step](Self::first_step) of a target that is known to be feasible as a whole. If no part of it suffices
-    /// for the drains of `turns`, returns the whole target.
+    /// The [first step](Self::first_step) of a target that is known to be feasible as a whole. If no part of it
+    /// suffices for the drains of `turns`, returns the whole target.
     pub(super) fn first_step_or_all(&mut self, target: Replacement, turns: &[MachineIx]) -> Replacement {
         if turns.len() == target.change.remove.len() {
             return target;
@@ -72,8 +72,8 @@ impl ReplacementSearch<'_, '_> {
     /// Adds a machine to the step for each of the replacement's recent machines whose room pending pods have taken.
     ///
     /// While pods keep arriving, the scheduler gives them every new node, whatever it was launched for. So if the last
-    /// machine went to them, this step launches two, and if those do too, the next launches four. Scale-up counts on the
-    /// extra machines, and so launches fewer of its own.
+    /// machine went to them, this step launches two, and if those do too, the next launches four. Scale-up counts on
+    /// the extra machines, and so launches fewer of its own.
     pub(super) fn make_up_for_taken_machines(&self, step: &mut Replacement) {
         let sim = &*self.sim;
         let Some(change) = step.change.remove.iter().find_map(|&old| sim.machine(old).replaced_by) else {
