@@ -37,7 +37,7 @@ async fn starts_and_survives_the_death_of_each_server() {
     // A service account has its own rights and no others.
     let poor = client_of(&lab.kubeconfig_of("default", "default").await).await;
     let refused = Api::<Node>::all(poor).list(&kube::api::ListParams::default()).await;
-    assert!(matches!(refused, Err(kube::Error::Api(status)) if status.code == 403), "RBAC is on");
+    std::assert_matches!(refused, Err(kube::Error::Api(status)) if status.code == 403, "RBAC is on");
 
     let kubectl = lab.kubectl(&["get", "configmap", "kept", "-o", "name"]);
     assert_eq!(String::from_utf8_lossy(&kubectl.stdout), "configmap/kept\n", "{kubectl:?}");

@@ -212,7 +212,7 @@ mod tests {
             "localhost@evil.example",
             "scaler.internal",
         ] {
-            assert!(matches!(host(name), Err(Refusal::HostName(_))), "{name}");
+            std::assert_matches!(host(name), Err(Refusal::HostName(_)), "{name}");
         }
         assert_eq!(check(&access, "10.0.0.1", &[]), Err(Refusal::HostName(String::new())));
     }

@@ -1,9 +1,9 @@
 //! An HTTP client for Ostler's calls to other services.
 
 use crate::reload::FileError;
+use crate::tls::crypto_provider;
 use axum::http::{Request, Response};
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 use ureq::Agent;
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
@@ -20,8 +20,8 @@ impl Client {
     /// If `ca_file` cannot be read or holds no certificate.
     pub fn new(timeout: Duration, ca_file: Option<&Path>) -> Result<Self, FileError> {
         let roots = ca_file.map_or(Ok(RootCerts::PlatformVerifier), read_root_certificates)?;
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let tls = TlsConfig::builder().root_certs(roots).unversioned_rustls_crypto_provider(provider);
+        let tls =
+            TlsConfig::builder().root_certs(roots).unversioned_rustls_crypto_provider(crypto_provider());
         let config = Agent::config_builder()
             .timeout_global(Some(timeout))
             .http_status_as_error(false)

@@ -76,9 +76,15 @@ impl Tls {
     }
 }
 
+/// The cryptography of all HTTPS clients and servers.
+#[expect(deprecated, reason = "the successor, aws-lc-rs, is a large C library that every user would compile")]
+pub fn crypto_provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
 /// Builds the configuration. `contents` holds the certificate, the key and the optional client CA, in this order.
 fn server_config(files: &TlsFiles, contents: &[Vec<u8>]) -> Result<ServerConfig, FileError> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = crypto_provider();
     let content = |n: usize| contents.get(n).map_or(&[][..], Vec::as_slice);
     let chain = parse_certificates(&files.certificate, content(0))?;
     let key = PrivateKeyDer::from_pem_slice(content(1)).map_err(|error| FileError::new(&files.key, error))?;

@@ -180,9 +180,9 @@ mod tests {
         data.insert("format".into(), "2".into());
         data.insert("ostler".into(), "9.1.0".into());
         assert_eq!(Head::from_config_map(newer), Err(DecodeError::Newer { version: "9.1.0".into() }));
-        assert!(matches!(Head::from_config_map(ConfigMap::default()), Err(DecodeError::Damaged(_))));
+        std::assert_matches!(Head::from_config_map(ConfigMap::default()), Err(DecodeError::Damaged(_)));
         let mut cut = head();
         cut.commits.pop();
-        assert!(matches!(unpack::<u32>(&cut.commits), Err(DecodeError::Damaged(_))));
+        std::assert_matches!(unpack::<u32>(&cut.commits), Err(DecodeError::Damaged(_)));
     }
 }

@@ -95,7 +95,7 @@ fn a_stale_commit_changes_nothing(mut open: StoreOpener) {
             journal: vec![entry("pool", "p", 1)],
             ..commit(term, wrong)
         };
-        assert!(matches!(store.commit(&stale), Err(CommitError::Stale { found: 1 })));
+        std::assert_matches!(store.commit(&stale), Err(CommitError::Stale { found: 1 }));
     }
     assert_eq!(store.load(&workload()).expect("load"), before);
     assert_eq!(store.journal(&JournalQuery::default()).expect("journal"), []);
@@ -119,8 +119,8 @@ fn without_a_term_nothing_is_written(mut open: StoreOpener) {
     let mut store = open();
     for guess in [0, 1, 2] {
         let refused = store.commit(&commit(Term(guess), 0));
-        assert!(matches!(refused, Err(CommitError::TermLost { current: Term(0) })), "{refused:?}");
-        assert!(matches!(store.renew(Term(guess), NOW), Err(LeaderError::TermLost { .. })));
+        std::assert_matches!(refused, Err(CommitError::TermLost { current: Term(0) }));
+        std::assert_matches!(store.renew(Term(guess), NOW), Err(LeaderError::TermLost { .. }));
     }
     assert_eq!(store.load(&workload()).expect("load"), Records::default());
 }
@@ -134,10 +134,10 @@ fn an_old_term_is_always_rejected(mut open: StoreOpener) {
     // The term is checked first, so both a stale version (0) and the current one (1) report the lost term.
     for version in [0, 1] {
         let refused = store.commit(&commit(old, version));
-        assert!(matches!(refused, Err(CommitError::TermLost { current }) if current == new), "{refused:?}");
+        std::assert_matches!(refused, Err(CommitError::TermLost { current }) if current == new);
     }
-    assert!(matches!(store.renew(old, NOW), Err(LeaderError::TermLost { current }) if current == new));
-    assert!(matches!(store.release(old), Err(LeaderError::TermLost { current }) if current == new));
+    std::assert_matches!(store.renew(old, NOW), Err(LeaderError::TermLost { current }) if current == new);
+    std::assert_matches!(store.release(old), Err(LeaderError::TermLost { current }) if current == new);
     assert_eq!(store.commit(&commit(new, 1)).expect("commit"), 2);
 }
 
@@ -174,8 +174,8 @@ fn release_frees_the_store_and_invalidates_the_term(mut open: StoreOpener) {
     let mut second = open();
     let term = acquire(&mut *first);
     first.release(term).expect("release");
-    assert!(matches!(first.commit(&commit(term, 0)), Err(CommitError::TermLost { .. })));
-    assert!(matches!(first.renew(term, NOW), Err(LeaderError::TermLost { .. })));
+    std::assert_matches!(first.commit(&commit(term, 0)), Err(CommitError::TermLost { .. }));
+    std::assert_matches!(first.renew(term, NOW), Err(LeaderError::TermLost { .. }));
     let next = second.acquire("second", NOW, TTL).expect("free");
     assert!(next > term);
 }

@@ -169,7 +169,7 @@ mod tests {
 
         let event =
             r#"{"type": "MODIFIED", "object": {"kind": "Pod", "metadata": {"name": 3}, "spec": null}}"#;
-        assert!(matches!(serde_json::from_str(event).unwrap(), WatchEvent::<Object>::Modified(_)));
+        std::assert_matches!(serde_json::from_str(event).unwrap(), WatchEvent::<Object>::Modified(_));
         let event = r#"{"object": {"kind": "Pod", "metadata": {"name": "c"}}, "type": "DELETED"}"#;
         assert!(
             matches!(serde_json::from_str(event).unwrap(), WatchEvent::<Object>::Deleted(o) if &*o.key().1 == "c")

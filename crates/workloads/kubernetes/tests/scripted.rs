@@ -438,7 +438,7 @@ async fn pod_groups_are_read_and_a_missing_permission_for_them_only_warns() {
     let server = Server::with(vec![pod("a", "1")], script, PATIENCE).await;
     assert_eq!(pods(&server.workload.observe().await), ["a"]);
     let warnings = server.workload.warnings();
-    assert!(matches!(&warnings[..], [one] if one.contains("podgroups")), "{warnings:?}");
+    std::assert_matches!(&warnings[..], [one] if one.contains("podgroups"), "{warnings:?}");
 
     server.script().forbidden.clear();
     let minimums =

@@ -101,7 +101,7 @@ fn fleet(nodes: usize) -> MockGroup {
 /// Each kubelet in its turn.
 async fn heartbeats(server: Arc<Server>, nodes: usize) {
     let mut pace = tokio::time::interval(REPORTS / nodes as u32);
-    for round in 0.. {
+    for round in 0..=usize::MAX {
         for n in 0..nodes {
             pace.tick().await;
             server.heartbeat(n, round);

@@ -246,7 +246,7 @@ async fn pods_that_may_not_be_moved_stay_on_a_machine_that_will_be_taken_away() 
         "spec": {"nodeName": "taken-1", "containers": [{"name": "c", "image": "none"}]}})).await;
     let workload = world.workload();
     world.status_is(&workload, "taken-1", NodeStatus::Running).await;
-    assert!(matches!(drain(&workload, "taken-1", AWAY).await, DrainResponse::Rejected(_)));
+    std::assert_matches!(drain(&workload, "taken-1", AWAY).await, DrainResponse::Rejected(_));
     assert_eq!(drain(&workload, "taken-1", DrainCause::Reclaimed).await, DrainResponse::Accepted);
     world
         .seen("the pod has left", async || {

@@ -85,7 +85,7 @@ async fn a_worker_with_actors_keeps_an_old_node_and_still_hears_of_a_notice() {
     world.status_is(&workload, "actor-1", NodeStatus::Running).await;
 
     let answer = drain(&workload, "actor-1", RENEWAL).await;
-    assert!(matches!(&answer, DrainResponse::Rejected(why) if why.contains("with actors")), "{answer:?}");
+    std::assert_matches!(&answer, DrainResponse::Rejected(why) if why.contains("with actors"));
 
     let answer =
         drain_until(&workload, "actor-1", DrainCause::Reclaimed, Some(Duration::from_secs(120))).await;

@@ -163,7 +163,7 @@ async fn what_a_provider_remembers_belongs_to_the_leader() {
     let mut store = open(&connection, "shop");
     store.acquire("first", Timestamp(0), Millis(0)).expect("it is free");
     let refused = Document::open(&store, "cloud", "second");
-    assert!(matches!(refused, Err(LeaderError::HeldBy { holder, .. }) if holder == "first"));
+    std::assert_matches!(refused, Err(LeaderError::HeldBy { holder, .. }) if holder == "first");
     let first = Document::open(&store, "cloud", "first").expect("it leads");
     assert_eq!(first.load().expect("it loads"), None);
     first.save("one").expect("it leads");

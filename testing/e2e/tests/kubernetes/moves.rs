@@ -16,7 +16,10 @@ const GPU: &str = "example.com/gpu";
 /// The name and the node of an app's only pod.
 fn only_pod(seen: &Seen, app: &str) -> Option<(String, String)> {
     let [pod] = seen.app(app)[..] else { return None };
-    Some((pod.name_any(), node_of(pod)?.to_owned())).filter(|_| seen.running(app) == 1)
+    if seen.running(app) != 1 {
+        return None;
+    }
+    Some((pod.name_any(), node_of(pod)?.to_owned()))
 }
 
 async fn placed(world: &mut World, app: &str) -> (String, String) {

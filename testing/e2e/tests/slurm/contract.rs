@@ -139,7 +139,7 @@ async fn refusals_have_slurms_reason(lab: &Lab) {
     // Which of its reasons Slurm gives first depends on the moment.
     let error =
         launch(&provider, "refused", json!({"partitions": ["physics"]})).await.expect_err("not for us");
-    assert!(matches!(error.class, FailureClass::Denied | FailureClass::Permanent), "{error:?}");
+    std::assert_matches!(error.class, FailureClass::Denied | FailureClass::Permanent, "{error:?}");
     assert_eq!(provider.list().await.expect("a listing").instances, []);
 }
 

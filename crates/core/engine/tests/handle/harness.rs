@@ -210,7 +210,7 @@ pub(crate) fn node(id: &str, cloud: Option<&str>, status: NodeStatus) -> Node {
     Node {
         id: id.into(),
         cloud: cloud.map(Into::into),
-        offering: Some("a".into()).filter(|_| id != "head"),
+        offering: if id == "head" { None } else { Some("a".into()) },
         head: id == "head",
         status,
         idle,

@@ -89,7 +89,7 @@ fn down_ends_machines_whose_cluster_is_out_of_sight_at_its_deadline() {
             format!("policy kubernetes shutdown={deadline}\n{POOL}\ninst i1 a running lost\nsession s2");
         after(&text, &[]).expect("there are no actions")
     };
-    assert!(matches!(down("30").report.hold, Some(HoldReason::OtherCluster { .. })));
+    std::assert_matches!(down("30").report.hold, Some(HoldReason::OtherCluster { .. }));
     assert_eq!((steps(&down("30")), steps(&down("0"))), (vec![], vec!["removed_shutdown"]));
 }
 

@@ -346,8 +346,8 @@ fn what_makes_no_sense_is_contained() {
         matches!(ledger.check_fit(SpecIx(1), n), Err(Unfit::TooLarge { .. })),
         "more memory than any node has"
     );
-    assert!(matches!(ledger.check_fit(SpecIx(99), n), Err(Unfit::CannotSimulate { .. })));
-    assert!(matches!(ledger.check_fit(SpecIx(0), NodeIx(77)), Err(Unfit::CannotSimulate { .. })));
+    std::assert_matches!(ledger.check_fit(SpecIx(99), n), Err(Unfit::CannotSimulate { .. }));
+    std::assert_matches!(ledger.check_fit(SpecIx(0), NodeIx(77)), Err(Unfit::CannotSimulate { .. }));
     assert!(
         !ledger.place(SpecIx(99), n) && !ledger.place(SpecIx(0), NodeIx(77)) && !ledger.unplace(SpecIx(0), n)
     );

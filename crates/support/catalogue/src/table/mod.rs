@@ -15,7 +15,7 @@ use row::Row;
 use std::collections::BTreeMap;
 
 /// The supported cell separators. A space stands for any whitespace.
-const SEPARATORS: [u8; 4] = [b';', b',', b'\t', b' '];
+const SEPARATORS: [u8; 4] = *b";,\t ";
 /// How many lines at the top are searched for a header.
 const TITLE_LINES_MAX: usize = 20;
 /// How many warnings are kept. The rest are only counted.
@@ -146,7 +146,7 @@ fn detect_separator(lines: &[Line<'_>]) -> u8 {
     let count = |separator: u8| lines.iter().filter(|(_, line)| after_name(line) == Some(separator)).count();
     let last = lines.last().and_then(|(_, line)| after_name(line));
     let is_likely = |&separator: &u8| count(separator) * 2 > lines.len() || last == Some(separator);
-    [b';', b','].into_iter().find(is_likely).unwrap_or(b' ')
+    b";,".iter().copied().find(is_likely).unwrap_or(b' ')
 }
 
 /// Collects the rows of a table into a price list.

@@ -50,7 +50,7 @@ fn everything_is_understood() {
     let WorkloadKind::Kubernetes(kubernetes) = &workload.kind else { panic!("a Kubernetes cluster") };
     assert_eq!(kubernetes.drain.settle, Millis(500));
     assert_eq!(kubernetes.lease.as_ref().map(|lease| lease.name.as_str()), Some("ostler"));
-    assert!(matches!(&configuration.providers["sim"], ProviderConfig::Kwok(_)));
+    std::assert_matches!(&configuration.providers["sim"], ProviderConfig::Kwok(_));
     let policy = &workload.policy;
     assert_eq!(policy.max_workers, Some(9));
     assert_eq!(policy.drain_grace, Millis::secs(30));

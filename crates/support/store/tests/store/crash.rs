@@ -180,7 +180,7 @@ fn a_second_process_is_told_who_holds_the_store() {
     let seen = second.load(&WorkloadId::from("w")).expect("reading is free").version;
     child.kill().expect("kill -9");
     child.wait().expect("gone");
-    assert!(matches!(&refused, Err(LeaderError::HeldBy { holder, .. }) if holder == "child"), "{refused:?}");
+    std::assert_matches!(&refused, Err(LeaderError::HeldBy { holder, .. }) if holder == "child");
     assert!(seen >= 1);
     second.acquire("second", Timestamp(1), Millis::secs(15)).expect("the child is dead");
 }

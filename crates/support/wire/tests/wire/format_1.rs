@@ -91,7 +91,7 @@ fn what_a_node_has_overspent_still_counts() {
     let Recording { snapshot, plan: recorded, .. } = recording("40a5c944/kubernetes");
     let expected = overspent(&recorded.expect("a plan").report);
 
-    assert!(matches!(expected[..], [overspend] if overspend.since < snapshot.now), "{expected:?}");
+    std::assert_matches!(expected[..], [overspend] if overspend.since < snapshot.now, "{expected:?}");
     assert_eq!(overspent(&plan(&snapshot).report), expected);
 }
 

@@ -2,7 +2,7 @@
 
 use super::common::{Served, config, serve};
 use super::paused_clock::frozen;
-use ostler_http::{Reloadable, TlsFiles, Token};
+use ostler_http::{Reloadable, TlsFiles, Token, crypto_provider};
 use ostler_testkit::polars::http;
 use ostler_testkit::ports::free_address;
 use ostler_workload::Outcome;
@@ -54,8 +54,7 @@ impl Authority {
     fn connector(&self, shown: Option<&Identity>, protocol: &[u8]) -> TlsConnector {
         let mut roots = RootCertStore::empty();
         roots.add(der(&self.pem)).expect("a certificate");
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let builder = ClientConfig::builder_with_provider(provider);
+        let builder = ClientConfig::builder_with_provider(crypto_provider());
         let builder =
             builder.with_safe_default_protocol_versions().expect("there are").with_root_certificates(roots);
         let mut config = match shown {
@@ -205,7 +204,7 @@ async fn slow_handshakes_end() {
     });
     for mut stream in slow.await {
         let ended = tokio::time::timeout(Duration::from_secs(10), stream.read(&mut [0; 64])).await;
-        assert!(matches!(ended.expect("it is closed"), Ok(0) | Err(_)));
+        std::assert_matches!(ended.expect("it is closed"), Ok(0) | Err(_));
     }
     assert!(begun.elapsed() >= Duration::from_secs(4), "they had their time: {:?}", begun.elapsed());
 }
@@ -254,7 +253,7 @@ async fn a_callers_certificate_protects_and_ours_alone_does_not() {
     let mutual = Files::of(&ca.issues("localhost"), Some(&callers));
     assert!(start(mutual.named()).is_ok());
     let one_sided = Files::of(&ca.issues("localhost"), None);
-    assert!(matches!(start(one_sided.named()), Err(PolarsError::Unprotected { .. })));
+    std::assert_matches!(start(one_sided.named()), Err(PolarsError::Unprotected { .. }));
     let said = |files: TlsFiles| start(files).expect_err("no good").to_string();
     let broken = |name: &str, text: &str| {
         let files = Files::of(&ca.issues("localhost"), Some(&callers));

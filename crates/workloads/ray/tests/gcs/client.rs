@@ -222,7 +222,7 @@ async fn a_renewal_is_rejected_if_a_bundle_has_arrived_since_the_observation() {
     gcs.lock().state.node_states[0].dynamic_labels.insert("_PG_ab".into(), String::new());
 
     let (node, request) = (hex(1), renewal());
-    assert!(matches!(workload.drain(&node, &request).await, Ok(DrainResponse::Rejected(_))));
+    std::assert_matches!(workload.drain(&node, &request).await, Ok(DrainResponse::Rejected(_)));
     assert_eq!(gcs.lock().drains, []);
 
     // A drain that has begun can be repeated.

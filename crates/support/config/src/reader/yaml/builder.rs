@@ -89,10 +89,10 @@ impl<'n> TreeBuilder<'n> {
 
         // A value outside of any collection is the root of a document, and a file may have only one.
         let is_value =
-            matches!(event, Event::Scalar(..) | Event::SequenceStart(..) | Event::MappingStart(..));
+            matches!(event, Event::Scalar { .. } | Event::SequenceStart { .. } | Event::MappingStart { .. });
         if is_value && self.stack.is_empty() {
             // Ignore the empty document that a stray `---` creates.
-            if let Event::Scalar(text, ScalarStyle::Plain, ..) = &event
+            if let Event::Scalar { value: text, style: ScalarStyle::Plain { .. }, .. } = &event
                 && matches!(parse_plain_scalar(text), Value::Null)
             {
                 return Some(());
@@ -106,25 +106,25 @@ impl<'n> TreeBuilder<'n> {
         }
 
         match event {
-            Event::DocumentStart(..) => self.document_start = location,
-            Event::Alias(anchor) => {
+            Event::DocumentStart { .. } => self.document_start = location,
+            Event::Alias { anchor_id, .. } => {
                 // An anchor is registered when its node is complete, so it is missing only inside that node.
-                let Some(node) = self.anchors.get(&anchor).cloned() else {
+                let Some(node) = self.anchors.get(&anchor_id).cloned() else {
                     self.file.error(Code::TooLarge, location, "this alias contains itself".to_owned(), "");
                     return None;
                 };
                 self.add_node(node, location);
             }
-            Event::Scalar(text, style, anchor, tag) => {
-                self.add_scalar(text, style, anchor, tag.as_deref(), location)
+            Event::Scalar { value, style, anchor_id, tag, .. } => {
+                self.add_scalar(value, style, anchor_id, tag.as_deref(), location)
             }
-            Event::SequenceStart(_, anchor, _) => {
-                self.open_collection(location, anchor, CollectionKind::List)?
+            Event::SequenceStart { anchor_id, .. } => {
+                self.open_collection(location, anchor_id, CollectionKind::List)?
             }
-            Event::MappingStart(_, anchor, _) => {
-                self.open_collection(location, anchor, CollectionKind::Map)?
+            Event::MappingStart { anchor_id, .. } => {
+                self.open_collection(location, anchor_id, CollectionKind::Map)?
             }
-            Event::SequenceEnd | Event::MappingEnd => self.close_collection(),
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => self.close_collection(),
             _ => {}
         }
         Some(())
@@ -138,7 +138,7 @@ impl<'n> TreeBuilder<'n> {
         tag: Option<&Tag>,
         location: Location,
     ) {
-        let is_plain = style == ScalarStyle::Plain;
+        let is_plain = matches!(style, ScalarStyle::Plain { .. });
         let value = match parse_scalar(&text, is_plain, tag) {
             Ok(value) => value,
             Err(message) => {
