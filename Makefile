@@ -13,10 +13,9 @@ DEBUG := $(CARGO_TARGET_DIR)/debug
 RELEASE := $(CARGO_TARGET_DIR)/release
 NEWEST_RAY := 2.61.0
 RAY := $(CACHE)/ray-$(NEWEST_RAY)
-# Every tested release of Ray has packages for Python 3.11, so that version is preferred.
-export PYTHON := $(or $(PYTHON),$(shell python3.11 -c '' 2>/dev/null && echo python3.11),python3)
-HAS_PYTHON = $(shell $(PYTHON) -c 'import sys; assert sys.version_info >= (3, 11)' 2>/dev/null && echo yes)
-CHECKED_PYTHON = $(if $(HAS_PYTHON),$(PYTHON),$(error install Python 3.11 or newer, or set PYTHON to it))
+export PYTHON := $(or $(PYTHON),python3)
+HAS_PYTHON = $(shell $(PYTHON) -c 'import sys; assert sys.version_info >= (3, 14)' 2>/dev/null && echo yes)
+CHECKED_PYTHON = $(if $(HAS_PYTHON),$(PYTHON),$(error install Python 3.14 or newer, or set PYTHON to it))
 SUITE = $(CHECKED_PYTHON) tools/suite/run.py
 SANDBOX := tools/suite/sandbox.sh
 step = @printf '\n==> %s\n' "$(1)"

@@ -8,7 +8,7 @@ set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)
 installer=${XDG_CACHE_HOME:-$HOME/.cache}/ostler/conda
-rattler=py-rattler==0.30.0
+rattler=py-rattler==0.30.2
 dir=$1
 shift
 

@@ -14,7 +14,7 @@ printf '%s\n' "$place"
 if [ "${1-}" = --where ] || [ -d "$place" ]; then exit 0; fi
 
 say() { printf 'controllers: %s\n' "$*" >&2; }
-command -v go >/dev/null || { say "go not found: install Go 1.26 or newer"; exit 1; }
+command -v go >/dev/null || { say "go not found: install Go 1.27 or newer"; exit 1; }
 . ../go-toolchain.sh
 mkdir -p "$cache"
 # One at a time, also when two makes run at once.

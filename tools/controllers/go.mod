@@ -1,6 +1,6 @@
 module ostler.dev/controllers
 
-go 1.26.11
+go 1.27.0
 
 godebug default=go1.26
 

@@ -13,7 +13,7 @@ place=$cache/karpenter-crds-$oldest-$newest
 printf '%s\n' "$place"
 if [ "${1-}" = --where ] || [ -d "$place" ]; then exit 0; fi
 
-command -v go >/dev/null || { echo "karpenter-crds: go not found: install Go 1.26 or newer" >&2; exit 1; }
+command -v go >/dev/null || { echo "karpenter-crds: go not found: install Go 1.27 or newer" >&2; exit 1; }
 # shellcheck source=/dev/null
 . ../go-toolchain.sh
 mkdir -p "$cache"

@@ -13,7 +13,7 @@ place=$cache/karpenter-$version-$(sha256sum <go.mod | cut -c1-12)
 printf '%s\n' "$place"
 if [ "${1-}" = --where ] || [ -d "$place" ]; then exit 0; fi
 
-command -v go >/dev/null || { echo "newest-karpenter: go not found: install Go 1.26 or newer" >&2; exit 1; }
+command -v go >/dev/null || { echo "newest-karpenter: go not found: install Go 1.27 or newer" >&2; exit 1; }
 # shellcheck source=/dev/null
 . ../go-toolchain.sh
 crds=$(./karpenter-crds.sh)

@@ -58,7 +58,7 @@ def spot_prices(day: Day) -> Iterator[str]:
     rows = [line.split() for line in PRICES.read_text().splitlines() if line.partition(".")[0] in FAMILIES]
     for name, price in rows:
         for zone in day.zones:
-            factors = map(factor, (name.partition(".")[0], name, name + zone), SPOT_DEVIATIONS)
+            factors = map(factor, (name.partition(".")[0], name, name + zone), SPOT_DEVIATIONS, strict=True)
             yield f"{name} {float(price) * SPOT_PART * math.prod(factors):.4f} {REGION}{zone} spot"
 
 

@@ -8,7 +8,7 @@ set -eu
 dir=$1
 shift
 env=${XDG_CACHE_HOME:-$HOME/.cache}/ostler/dist-env
-packages='maturin==1.16.0'
+packages='maturin==1.17.3'
 case " $* " in *' --zig '*) packages="$packages ziglang==0.17.1" ;; esac
 [ -x "$env/bin/pip" ] || "${PYTHON:-python3}" -m venv "$env"
 # shellcheck disable=SC2086 # several packages

@@ -17,7 +17,7 @@ program=$cache/kube-lab-$version-$hash
 printf '%s\n' "$program"
 if [ "${1-}" = --where ] || [ -x "$program" ]; then exit 0; fi
 
-command -v go >/dev/null || { say "go not found: install Go 1.26 or newer"; exit 1; }
+command -v go >/dev/null || { say "go not found: install Go 1.27 or newer"; exit 1; }
 . ../go-toolchain.sh
 mkdir -p "$cache"
 # One at a time, also when two makes run at once.

@@ -1,7 +1,7 @@
 // Written by new-version.sh and `go mod tidy`.
 module ostler.dev/kube-lab
 
-go 1.26.0
+go 1.27.0
 
 godebug default=go1.26
 

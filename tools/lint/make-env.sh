@@ -5,7 +5,7 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 dir=${XDG_CACHE_HOME:-$HOME/.cache}/ostler/lint-env
 python='ruff==0.17.8 mypy==2.5.0'
-node='eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript@7.1.2'
+node='eslint@10.17.0 @eslint/js@10.0.1 globals@17.16.0 typescript@7.1.2'
 conda='actionlint==1.7.12 cargo-deny==0.19.0 shellcheck==0.11.0'
 stamp="$python $node $conda"
 
@@ -16,7 +16,7 @@ flock 9
 if [ "$(cat "$dir/.ostler-stamp" 2>/dev/null)" = "$stamp" ]; then
     exit
 fi
-command -v npm >/dev/null || { echo "lint-env: npm not found: install Node.js 20.19 or newer" >&2; exit 1; }
+command -v npm >/dev/null || { echo "lint-env: npm not found: install Node.js 26 or newer" >&2; exit 1; }
 rm -rf "$dir"
 "${PYTHON:-python3}" -m venv "$dir"
 cd "$dir"

@@ -20,6 +20,17 @@ want() {
     printf 'ray[%s]==%s setuptools<81' "$extras" "${1%-libraries}" # Ray 2.48 imports pkg_resources, which later ones lack
 }
 
+# Prints a Python for which this release of Ray has packages.
+python_for() {
+    case $1 in 2.4*) minor=13 ;; *) minor=14 ;; esac
+    if "$python" -c "import sys; sys.exit(sys.version_info[:2] > (3, $minor))"; then
+        echo "$python"
+        return
+    fi
+    "$(dirname "$0")/../conda/make-env.sh" "$cache/python-3.$minor" "python=3.$minor" >&2
+    echo "$cache/python-3.$minor/bin/python"
+}
+
 make_one() {
     version=$1
     dir=$cache/ray-$version
@@ -29,14 +40,15 @@ make_one() {
     fi
     say "Ray $version: making $dir (a download of about 100 MB; some minutes) …"
     rm -rf "$dir"
-    "$python" -m venv "$dir"
+    suitable=$(python_for "$version")
+    "$suitable" -m venv "$dir"
     # shellcheck disable=SC2046 # two requirements, two words
     "$dir/bin/pip" install --quiet --disable-pip-version-check $(want "$version")
     want "$version" >"$dir/.ostler-stamp"
     say "Ray $version: done"
 }
 
-command -v "$python" >/dev/null || { say "$python not found: install Python 3.11 or set PYTHON"; exit 1; }
+command -v "$python" >/dev/null || { say "$python not found: install Python 3.14 or set PYTHON"; exit 1; }
 mkdir -p "$cache"
 # One at a time, also when two makes run at once.
 exec 9>"$cache/ray-env.lock"

@@ -27,8 +27,8 @@ NEEDS = [
     Need(("unshare", "setpriv", "flock", "nsenter", "prlimit"), "install util-linux"),
     Need(("ip",), "install iproute2", ("ray", "kuberay", "benchmarks", "dist", "tools")),
     Need(("hostname",), "install hostname", ("kuberay", "benchmarks")),
-    Need(("go",), "install Go 1.26 or newer", (*COMPILE_KUBERNETES, "providers", "tools")),
-    Need(("npm",), "install Node.js 20.19 or newer", ("lint", "tools")),
+    Need(("go",), "install Go 1.27 or newer", (*COMPILE_KUBERNETES, "providers", "tools")),
+    Need(("npm",), "install Node.js 26 or newer", ("lint", "tools")),
     Need(("openssl",), "install openssl", ("dist",)),
     Need(("ssh", "ssh-keygen"), "install openssh-client", ("ray",)),
     Need(

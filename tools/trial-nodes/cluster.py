@@ -7,13 +7,12 @@ import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 HOST = "10.77.0.1"
 TIMEOUT = 360
 
 Object = dict[str, Any]
-T = TypeVar("T")
 
 
 class Failure(Exception):
@@ -32,7 +31,7 @@ def start(*command: str, log: Path) -> subprocess.Popen[bytes]:
         return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
 
 
-def wait_until(what: str, condition: Callable[[], T | None]) -> T:
+def wait_until[T](what: str, condition: Callable[[], T | None]) -> T:
     deadline = time.monotonic() + TIMEOUT
     while not (result := condition()):
         if time.monotonic() > deadline:
