@@ -42,7 +42,9 @@ fn a_budgets_schedule_is_checked() {
     let test_env = TestEnv::new();
     for (budget, expected) in [
         ("schedule: '0 0 20 dec *', lasts: 336h", "--- exit 0"),
-        ("schedule: '0 0 30 2 *'", "0 9 * * mon-fri"),
+        ("schedule: '0 0 30 2 *', lasts: 1h", "never fires"),
+        ("schedule: '0 0 32 2 *', lasts: 1h", "0 9 * * mon-fri"),
+        ("schedule: '@daily'", "but `lasts` is not"),
         ("schedule: '@daily', days: [mon]", "but so is `schedule`"),
         ("schedule: '@yearly', lasts: 9000h", "longer than a year"),
     ] {

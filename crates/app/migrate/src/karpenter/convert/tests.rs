@@ -327,13 +327,21 @@ fn limits_on_repairs_carry_over() {
 
 #[test]
 fn a_schedule_is_kept_as_it_is() {
-    for schedule in ["0 9 1 * *", "*/5 * * * *", "@yearly"] {
+    for schedule in ["0 9 1 * *", "*/5 9 * * *", "@yearly"] {
         let budgets = json!([{"nodes": "0", "schedule": schedule, "duration": "1h"}]);
         let (converted, workload) = convert(&[node_pool(json!({"disruption": {"budgets": budgets}}))], TABLE);
         assert!(!converted.notes.iter().any(|note| note.contains(schedule)), "{:?}", converted.notes);
         let windows = &workload.policy.kubernetes().expect("Kubernetes").drain_budgets[0].windows;
         assert_eq!(windows[0].cron, ostler_model::cron::Cron::parse(schedule));
     }
+}
+
+#[test]
+fn a_schedule_without_gaps_is_a_permanent_budget() {
+    let budgets = json!([{"nodes": "0", "schedule": "*/5 * * * *", "duration": "1h"}]);
+    let (_, workload) = convert(&[node_pool(json!({"disruption": {"budgets": budgets}}))], TABLE);
+    let budget = &workload.policy.kubernetes().expect("Kubernetes").drain_budgets[0];
+    assert!(budget.nodes.is_zero() && budget.windows.is_empty(), "{budget:?}");
 }
 
 #[test]
