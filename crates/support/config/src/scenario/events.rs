@@ -454,7 +454,8 @@ settings! {
         rename: Option<String> = ("it is removed");
     }
 
-    /// The configuration is changed: a pool gets new launch settings, so that its machines become outdated.
+    /// The configuration is changed: a pool gets new launch settings, so that the machines that Ostler has launched
+    /// become outdated. Those under `machines` do not, because their launch settings are unknown.
     struct Outdate("event: outdate") {
         /// The time of the event, and how often it repeats.
         when: When = flat;
