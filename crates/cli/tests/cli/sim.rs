@@ -81,6 +81,20 @@ fn the_machines_that_remain_are_explained() {
 }
 
 #[test]
+fn a_pod_is_told_that_another_autoscaler_scales_its_pool() {
+    let scenario = "end: 5min
+providers: {cloud: {}}
+workloads: {prod: {kind: kubernetes, pools: {a: {provider: cloud, resources: {cpu: 4, memory: 16Gi}, max: 5}}}}
+timeline:
+  - {at: 0s, event: suspend, pool: a, lasts: 10min}
+  - {at: 1min, event: pods, app: web, replicas: 1, requests: {cpu: 3}}
+";
+    let test_env = test_env(&[("suspended.yaml", scenario)]);
+    let shown = test_env.shown(&test_env.command("sim suspended.yaml").output().expect("it runs"));
+    assert!(shown.contains("a: another autoscaler scales this pool"), "{shown}");
+}
+
+#[test]
 fn a_directory() {
     let wrong = SPOT.replace("wait: 2min", "wait: 1s").replace("machines: {spot: 0", "machines: {spot: 3");
     let broken = SPOT.replace("event: refuse", "event: refuze").replace("at: 30s", "at: -30s");

@@ -86,6 +86,8 @@ pub enum Unfit {
     /// The offerings of the pool have together reached the pool's maximum number of machines.
     #[serde(rename = "group_at_max")]
     WholePoolAtMax { max: u32 },
+    /// Another autoscaler, such as Karpenter, scales the offering's pool.
+    Suspended,
     /// The node does not have enough of a resource free.
     NoRoom {
         resource: String,

@@ -37,6 +37,11 @@ fn fix_for(obstacle: &Unfit, language: Language) -> Option<String> {
         Unfit::OfferingAtMax { .. } | Unfit::WholePoolAtMax { .. } => {
             tr!(language, "raise the pool's `max`", "プールの `max` を上げる")
         }
+        Unfit::Suspended => tr!(
+            language,
+            "hand the pool over to Ostler, or wait for its autoscaler",
+            "プールを Ostler に引き継ぐか、そのオートスケーラーを待つ"
+        ),
         Unfit::TotalAtMax { .. } => tr!(language, "raise `max_nodes`", "`max_nodes` を上げる"),
         Unfit::AtLimit { limit: LimitKind::OfPool { pool, origin: Some(LimitOrigin::Missing), .. } } => {
             tr!(language, "restore or correct NodePool {pool}", "NodePool {pool} を戻すか直す")

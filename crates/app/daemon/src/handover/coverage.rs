@@ -184,5 +184,6 @@ fn is_temporary(unfit: &Unfit) -> bool {
             | Unfit::AtLimit { .. }
             | Unfit::BackingOff
             | Unfit::AwaitsRetry
+            | Unfit::Suspended
     )
 }

@@ -126,6 +126,7 @@ fn report_unschedulable_pods(draft: &mut Draft<'_>, cluster: &Cluster, decision:
         for offering_reason in &mut unplaced.reasons {
             add_declared_amount(draft, offering_reason);
         }
+        name_suspended_pools(draft, &mut unplaced);
         let demand = describe_pods(cluster, unplaced.spec, &examples);
         let reason = Reason::Infeasible { why: unplaced.reasons.clone() };
         draft.note(Subject::Demand(demand.clone()), Severity::Warning, reason);
@@ -142,6 +143,25 @@ fn report_unschedulable_pods(draft: &mut Draft<'_>, cluster: &Cluster, decision:
         });
     }
     draft.report.unplaced.sort_by(|a, b| (&a.demand, a.count).cmp(&(&b.demand, b.count)));
+}
+
+/// Replaces the maximum of a pool that another autoscaler scales by that fact. The planner has lowered the maximum only
+/// to prevent launches, so raising it would not help.
+fn name_suspended_pools(draft: &Draft<'_>, unplaced: &mut UnplacedPods) {
+    let is_maximum =
+        |unfit: &Unfit| matches!(unfit, Unfit::OfferingAtMax { .. } | Unfit::WholePoolAtMax { .. });
+
+    for (offering, unfit) in &mut unplaced.reasons {
+        if is_maximum(unfit) && draft.is_suspended(offering) {
+            *unfit = Unfit::Suspended;
+        }
+    }
+    if let Some(remedy) = &mut unplaced.remedy
+        && draft.is_suspended(&remedy.offering)
+    {
+        remedy.obstacles.retain(|obstacle| !is_maximum(obstacle));
+        remedy.obstacles.push(Unfit::Suspended);
+    }
 }
 
 /// Replaces mismatches of the internal label of [`super::unscheduled_pods`], which users cannot see, by their meaning.

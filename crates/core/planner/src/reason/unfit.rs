@@ -181,6 +181,7 @@ impl Vocabulary {
             Unfit::WholePoolAtMax { max } => {
                 format!("its group is at its maximum of {}", self.nodes((*max).into()))
             }
+            Unfit::Suspended => "another autoscaler scales this pool".to_string(),
             Unfit::NoRoom { resource, asked, free } => {
                 let asked = amount(resource, *asked);
                 let free = amount(resource, *free);
@@ -228,6 +229,7 @@ const fn is_temporary(unfit: &Unfit) -> bool {
             | Unfit::WholePoolAtMax { .. }
             | Unfit::AtLimit { .. }
             | Unfit::BackingOff
+            | Unfit::Suspended
     )
 }
 
