@@ -10,6 +10,7 @@ use kube::ResourceExt;
 use kube::api::{DynamicObject, Patch};
 use ostler_migrate::karpenter::differences::DIFFERENCES;
 use ostler_testkit::kube::{Controller, karpenter_crds};
+use ostler_testkit::last_lines;
 use serde_json::{Value, json};
 use situation::{Outcome, RUN_LABEL, Situation, Step, TYPE_SUFFIX};
 use std::collections::{BTreeMap, BTreeSet};
@@ -143,16 +144,28 @@ async fn each_situation_ends_as_the_table_says() {
     check_differences(&runs, &dry_run, &world.status().await);
     world.hand_over(&names).await;
 
+    // When Karpenter replaces a node, it also launches nodes for all pending pods, and waits for those. The pods of one
+    // situation could then hold up another, so all new pods get their nodes first.
+    runs.sort_by_key(|run| !run.situation.adds_pods());
+    let adding = runs.partition_point(|run| run.situation.adds_pods());
+    take_last_steps(&world, &runs[..adding]).await;
+    wait_for_outcomes(&cluster, &world, &mut runs[..adding], Duration::ZERO).await;
+
+    take_last_steps(&world, &runs[adding..]).await;
+    wait_for_outcomes(&cluster, &world, &mut runs, OBSERVED_FOR).await;
+}
+
+/// Does what the situations say happens after the switch.
+async fn take_last_steps(world: &World, runs: &[Run<'_>]) {
     // Ostler sees an edit within seconds. Until then, a new pod could get a node with the old settings.
-    for run in &runs {
+    for run in runs {
         let edit = Step { apps: BTreeMap::new(), ..run.situation.then.clone() };
-        run.take_step(&world, &edit, true).await;
+        run.take_step(world, &edit, true).await;
     }
     tokio::time::sleep(Duration::from_secs(5)).await;
-    for run in &runs {
-        run.take_step(&world, &Step { apps: run.situation.then.apps.clone(), ..Step::default() }, true).await;
+    for run in runs {
+        run.take_step(world, &Step { apps: run.situation.then.apps.clone(), ..Step::default() }, true).await;
     }
-    wait_for_outcomes(&world, &mut runs).await;
 }
 
 /// Creates all NodePools and apps, and waits until Karpenter has launched their nodes.
@@ -238,7 +251,8 @@ fn check_differences(runs: &[Run<'_>], dry_run: &str, status: &str) {
     }
 }
 
-async fn wait_for_outcomes(world: &World, runs: &mut [Run<'_>]) {
+/// Waits until all runs have their outcome at once, and for at least `least_time`.
+async fn wait_for_outcomes(cluster: &Cluster, world: &World, runs: &mut [Run<'_>], least_time: Duration) {
     let began = Instant::now();
     loop {
         let pods = world.list("Pod", RUN_LABEL).await;
@@ -249,16 +263,30 @@ async fn wait_for_outcomes(world: &World, runs: &mut [Run<'_>]) {
             let seen = run.observe(&pods, &nodes);
             let expected = run.situation.expected(run.is_ostlers);
             if !seen.meets(expected) {
-                unmet.push(format!("{}: {seen:?}, but expected {expected:?}", run.name));
+                unmet.push((run.name.clone(), format!("{seen:?}, but expected {expected:?}")));
             }
         }
 
-        if unmet.is_empty() && began.elapsed() > OBSERVED_FOR {
+        if unmet.is_empty() && began.elapsed() > least_time {
             return;
         }
-        assert!(began.elapsed() < PATIENCE, "{}\n\n{}", world.report().await, unmet.join("\n"));
+        if began.elapsed() > PATIENCE {
+            panic!("{}\n\n{}", world.report().await, describe_failures(cluster, &unmet));
+        }
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
+}
+
+/// For each run's name and problem, a line with both, and the last lines of Karpenter's log about that run.
+fn describe_failures(cluster: &Cluster, unmet: &[(String, String)]) -> String {
+    let log = cluster.karpenter().log();
+    let mut text = String::new();
+    for (name, problem) in unmet {
+        let own_lines =
+            log.lines().filter(|line| line.contains(&format!("\"NodeClaim\":{{\"name\":\"{name}-")));
+        text += &format!("{name}: {problem}\n{}\n", last_lines(own_lines, 20));
+    }
+    text
 }
 
 #[test]

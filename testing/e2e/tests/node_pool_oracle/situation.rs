@@ -103,12 +103,20 @@ impl Outcome {
 
 impl Situation {
     pub(super) fn all() -> Vec<Self> {
-        serde_saphyr::from_str(include_str!("situations.yaml")).expect("a valid table")
+        let hour = k8s_openapi::jiff::Timestamp::now().as_second() / 3600 % 24;
+        let table = include_str!("situations.yaml").replace("CURRENT_HOUR", &hour.to_string());
+        serde_saphyr::from_str(&table).expect("a valid table")
     }
 
     pub(super) fn expected(&self, is_ostlers: bool) -> &Outcome {
         let own = if is_ostlers { &self.ostler } else { &self.karpenter };
         own.as_ref().or(self.both.as_ref()).unwrap_or_else(|| panic!("{} expects nothing", self.name))
+    }
+
+    /// Whether pods are created after the switch.
+    pub(super) fn adds_pods(&self) -> bool {
+        let replicas_before = |name| self.apps.get(name).map_or(0, |app| app.replicas);
+        self.then.apps.iter().any(|(name, app)| app.replicas > replicas_before(name))
     }
 
     pub(super) fn is_static(&self) -> bool {

@@ -2,7 +2,7 @@
 # follows the NodePools, and situation.rs describes the keys.
 #
 # Unless a situation says otherwise, its NodePool has only on-demand nodes of the type c-4x, which hold 3.9 CPUs, and
-# `consolidateAfter: 5s`. Each pod requests 3 CPUs.
+# `consolidateAfter: 5s`. Each pod requests 3 CPUs. `CURRENT_HOUR` stands for the hour of the day in UTC.
 
 # What a node looks like.
 - name: requirements
@@ -202,7 +202,7 @@
 
 - name: freeze-now
   fields: [disruption.budgets.schedule, disruption.budgets.duration]
-  budgets: &frozen [{nodes: "0", schedule: "*/10 * * * *", duration: 15m}]
+  budgets: &frozen [{nodes: "0", schedule: "0 CURRENT_HOUR * * *", duration: 2h}]
   apps: {web: {replicas: 1}}
   then: {apps: {web: {replicas: 0}}}
   both: {kept: 1}
@@ -212,6 +212,12 @@
   apps: {web: {replicas: 1}}
   then: {apps: {web: {replicas: 0}}}
   both: {kept: 0}
+
+- name: schedule-without-gaps
+  node_pool: {template: {spec: {expireAfter: 90s}}}
+  budgets: [{nodes: "0", schedule: "*/10 * * * *", duration: 15m}]
+  then: {apps: {web: {replicas: 1}}}
+  both: {has_removed: true}
 
 - name: unreadable-schedule
   budgets: [{nodes: "1", schedule: "0 0 * * fri-mon", duration: 1h}]
