@@ -147,7 +147,11 @@ async fn a_lowered_limit_only_stops_launches() {
         scene.nodes_stay().await;
 
         scene.world.scale(WEB, 4).await;
-        scene.until_status_has(&format!("pools.web.limits.resources.{named}")).await;
+        scene
+            .until_status_has(&format!(
+                "the limit on {named} in the annotation `ostler.dev/limits` of NodePool web"
+            ))
+            .await;
     }
     scene.nodes_stay().await;
 }

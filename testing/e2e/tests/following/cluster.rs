@@ -186,7 +186,7 @@ impl World {
     pub(crate) async fn report(&self) -> String {
         let describe = |claim: &DynamicObject| format!("{} {:?}", claim.name_any(), claim.labels());
         let claims: Vec<String> = self.list("NodeClaim", "").await.iter().map(describe).collect();
-        let log = last_lines(self.read("ostler.log").lines(), 25);
+        let log = last_lines(self.read("ostler.log").lines(), 100);
         let journal = self.run(&format!("journal --api http://{}", self.api)).await.1;
         [self.story.join("\n"), claims.join("\n"), self.status().await, journal, log].join("\n\n")
     }

@@ -292,7 +292,7 @@ impl Series {
         let mut sizes: Vec<u64> = nodes.iter().map(|node| cores(&node.labels()[INSTANCE_TYPE])).collect();
         sizes.extend(manifest.types.iter().map(|one| cores(one)).min());
 
-        let is_explained = status.contains(&format!("pools.{name}.limits.resources."));
+        let is_explained = status.contains(&format!("`{LIMITS}` of NodePool {name}"));
         !manifest.limit.allows(&sizes) && (is_explained || !manifest.is_stopped)
     }
 

@@ -209,7 +209,10 @@ impl<'a> Reader<'a> {
         self.account
             .create(&json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "large"}, "spec": pod}));
         let status = async || self.type_in("ostler status --namespace ostler").await;
-        self.until("status names the limit", async || status().await.contains("limits.resources.cpu")).await;
+        self.until("status names the limit", async || {
+            status().await.contains("the limit on cpu in the annotation `ostler.dev/limits`")
+        })
+        .await;
         assert!(began.elapsed() < EDIT_WITHIN, "{:?}", began.elapsed());
 
         assert_eq!(self.claims_of("general").await.len(), 2);
