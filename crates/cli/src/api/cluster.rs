@@ -213,9 +213,8 @@ impl ClusterClient {
         Ok(Leader { replica, token })
     }
 
-    /// Probes all replicas and ports concurrently, because a dead node or a firewall never responds.
-    /// While there are standbys but no
-    /// leader, a failover is in progress, and the probes are repeated for up to [`FAILOVER_TIMEOUT`].
+    /// Probes all replicas and ports concurrently, because a dead node or a firewall never responds. While there are
+    /// standbys but no leader, a failover is in progress, and the probes are repeated for up to [`FAILOVER_TIMEOUT`].
     fn leading_replica(&self) -> Result<Replica, CliError> {
         const PROBE: ApiCall<'_> = ApiCall { path: "/healthz", body: None };
         let started = Instant::now();

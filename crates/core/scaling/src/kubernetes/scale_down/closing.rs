@@ -344,8 +344,8 @@ fn is_blocked_only_by_pdb(sim: &Simulation<'_>, candidates: &Candidates<'_>, mac
 }
 
 /// The nodes of each zone that should become empty first. Only nodes that run a [mix] (many small pods that can use the
-/// same machine types) are considered. Nothing is closed for a mix that runs on
-/// fewer than [`NODES_MIN`] nodes, or if `policy.close` is off.
+/// same machine types) are considered. Nothing is closed for a mix that runs on fewer than [`NODES_MIN`] nodes, or if
+/// `policy.close` is off.
 fn emptiest_per_zone(
     sim: &mut Simulation<'_>,
     templates: &mut TemplateNodes,

@@ -568,8 +568,8 @@ fn add_new_machines(sim: &mut Simulation<'_>, change: &Change) -> Vec<NodeIx> {
     nodes
 }
 
-/// Takes the pods off the node. With `remove_node`, also takes the node out of the simulated
-/// cluster, so that it no longer counts as a topology domain.
+/// Takes the pods off the node. With `remove_node`, also takes the node out of the simulated cluster, so that it no
+/// longer counts as a topology domain.
 fn evict(sim: &mut Simulation<'_>, node: NodeIx, pods: &[BoundPod], remove_node: bool) {
     for &pod in pods {
         sim.unplace(pod, node);

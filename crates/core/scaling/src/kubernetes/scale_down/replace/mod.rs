@@ -10,8 +10,8 @@
 //! 4. A replacement that [saves money](savings).
 //!
 //! The new machines are chosen for a whole set of old ones, but launched in [steps]: each when a drain that needs it
-//! may begin. A later plan then drains the old machines. Only a pool with `drain_first` may do it
-//! the other way around. [`dependents`] uses the same search, but runs as an earlier pass.
+//! may begin. A later plan then drains the old machines. Only a pool with `drain_first` may do it the other way around.
+//! [`dependents`] uses the same search, but runs as an earlier pass.
 
 mod busy_offerings;
 pub(super) mod dependents;
