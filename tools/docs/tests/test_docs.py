@@ -96,7 +96,13 @@ class Links(unittest.TestCase):
 class Examples(unittest.TestCase):
     def test_requirements_exclude_other_architectures_and_old_generations(self):
         """Readers copy these pools, and the cheapest types are often Arm or very old."""
-        found = [(page, block) for page, text in examples() for block in REQUIREMENTS.findall(text)]
+        found = [
+            (page.relative_to(ROOT), requirements)
+            for page in pages()
+            for _, _, block in BLOCK.findall(page.read_text())
+            if re.search("pools:|kind: NodePool", block)
+            for requirements in REQUIREMENTS.findall(block)
+        ]
         self.assertGreater(len(found), 2)
         for page, block in found:
             with self.subTest(page=str(page)):
