@@ -13,7 +13,9 @@ from urllib.parse import unquote
 ROOT = Path(__file__).resolve().parents[3]
 BLOCK = re.compile(r"^( *)```(\w*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
 LINK = re.compile(r"\]\(([^)\s]+)\)")
-PAGE = re.compile(r"(?<![\w-])docs/[\w/.-]+\.(?:md|json|png)\b")
+PAGE = re.compile(r"(?<![\w-])docs/[\w/.-]+\.(?:md|json|png|svg)\b(?:#[\w-]+)?")
+# A message such as "grant the permissions in PAGE" needs that section to be on the page.
+PERMISSIONS = re.compile(r"(?:permissions (?:in|with) |require_permissions\([^;\"]*\")(docs/[\w/-]+\.md)")
 REQUIREMENTS = re.compile(r"^ +requirements:(.*\n(?: +- .*\n)*)", re.MULTILINE)
 URL = re.compile(r"\w+://\S+")
 
@@ -38,6 +40,10 @@ def anchors(text):
         seen[anchor] += 1
 
 
+def exists(target, anchor):
+    return target.exists() and not (anchor and target.suffix == ".md" and anchor not in anchors(target.read_text()))
+
+
 def broken_links(page):
     prose = re.sub(r"`[^`\n]*`", "", BLOCK.sub("", page.read_text()))
     for link in LINK.findall(prose):
@@ -45,8 +51,19 @@ def broken_links(page):
             continue
         path, _, anchor = unquote(link).partition("#")
         target = page.parent / path if path else page
-        if not target.exists() or (anchor and target.suffix == ".md" and anchor not in anchors(target.read_text())):
+        if not exists(target, anchor):
             yield link
+
+
+def named_pages(source):
+    """The pages and headings that the program's messages, its comments or a manifest send their reader to."""
+    source = URL.sub("", source)
+    return PAGE.findall(source) + [f"{page}#permissions" for page in PERMISSIONS.findall(source)]
+
+
+def is_missing(name):
+    path, _, anchor = name.partition("#")
+    return not exists(ROOT / path, anchor)
 
 
 def examples():
@@ -72,15 +89,27 @@ class Links(unittest.TestCase):
         broken = [f"{page.relative_to(ROOT)}: {link}" for page in pages() for link in broken_links(page)]
         self.assertEqual(broken, [])
 
+    def test_messages_that_name_a_moved_page_or_section_are_found(self):
+        # The test below reads this file too, so the names are put together here.
+        guides = "docs" + "/guides"
+        source = f"""
+            warn!("see {guides}/ray.md#go-back, {guides}/ray.md#moved and {guides}/moved.md.");
+            const GOOD: &str = "the permissions in {guides}/polars.md";
+            const BAD: &str = "the permissions in {guides}/limits.md";
+            require_permissions(handover.client(), required, "{guides}/savings.md").await
+        """
+        missing = [name.removeprefix(f"{guides}/") for name in named_pages(source) if is_missing(name)]
+        self.assertEqual(missing, ["ray.md#moved", "moved.md", "limits.md#permissions", "savings.md#permissions"])
+
     def test_pages_that_other_files_name_exist(self):
         named = {
             (str(file.relative_to(ROOT)), name)
             for file in files()
             if b"docs/" in (content := file.read_bytes())
-            for name in PAGE.findall(URL.sub("", content.decode(errors="replace")))
+            for name in named_pages(content.decode(errors="replace"))
         }
         self.assertGreater(len(named), 50)
-        self.assertEqual(sorted(pair for pair in named if not (ROOT / pair[1]).exists()), [])
+        self.assertEqual(sorted((file, name) for file, name in named if is_missing(name)), [])
 
     def test_the_index_lists_every_page(self):
         index = ROOT / "docs/README.md"
