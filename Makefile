@@ -105,4 +105,8 @@ bench: $(NAME:%=bench-%) ## List the benchmarks, or run one (NAME=day)
 docs: ## Update the generated pages in docs/reference
 	UPDATE_DOCS=1 UPDATE_EXPECT=1 cargo test --workspace --exclude ostler-e2e -- reference stale fresh docs generated::
 
-.PHONY: help build-tools demo demo-polars demo-kubernetes dist picture quick test test-all check lint trial-nodes bench docs
+site: site-env ## Build the manual as a searchable site in target/site (SERVE=1 serves it)
+	$(CACHE)/site-env/bin/mkdocs $(if $(SERVE),serve,build)
+
+.PHONY: help build-tools demo demo-polars demo-kubernetes dist picture quick test test-all check lint trial-nodes bench \
+	docs site

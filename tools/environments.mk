@@ -17,6 +17,10 @@ slurm:
 polars-env:
 	tools/polars/make-env.sh
 
+# MkDocs, which builds the manual as a site.
+site-env:
+	tools/docs/make-env.sh
+
 # The newest Kubernetes, which conda-forge lacks (10 minutes the first time).
 kube-lab:
 	$(call step,Kubernetes)
@@ -69,4 +73,4 @@ newest-ray-env:
 	tools/ray-env/make.sh $(NEWEST_RAY)
 
 .PHONY: lint-env image-packages slurm polars-env kube-lab controllers helm kubernetes-env oldest-kubernetes-env \
-	karpenter-crds newest-karpenter prometheus-env browser-env ssh-env moto-env ray-env newest-ray-env
+	karpenter-crds newest-karpenter prometheus-env browser-env ssh-env moto-env ray-env newest-ray-env site-env

@@ -23,7 +23,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [short, lint, kuberay, days, kubernetes, polars, ray, oldest-kubernetes, benchmarks, browser, providers, dist, go-vet, tools]
+        part: [short, lint, kuberay, days, kubernetes, polars, ray, oldest-kubernetes, benchmarks, browser, node-pools, providers, dist, go-vet, tools, site]
     steps:
       - uses: actions/checkout@v5
         with:

@@ -155,6 +155,11 @@ async def tools(suite: Suite) -> None:
     await suite.run(*(unittests("tools", f"tools/{folder}") for folder in folders))
 
 
+async def site(suite: Suite) -> None:
+    await suite.need(make("site-env"))
+    await suite.run(Job("site", "the manual with MkDocs", [CACHE / "site-env/bin/mkdocs", "build", "--strict"]))
+
+
 async def dist(suite: Suite) -> None:
     # The packaged command has none of the features that tests ask for. In the same directory it would
     # replace the one that the other parts are running.

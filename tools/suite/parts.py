@@ -32,6 +32,7 @@ LONG = by_name(
     long.dist,
     lints.go_vet,
     long.tools,
+    long.site,
 )
 PARTS = SHORT | by_name(lints.lint) | LONG | by_name(quick)
 TIERS = {"short": [*SHORT], "long": [*LONG], "all": [*SHORT, "lint", *LONG]}
