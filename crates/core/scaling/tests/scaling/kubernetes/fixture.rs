@@ -141,7 +141,7 @@ impl World {
             node.id = name.into();
             node.labels.insert(HOSTNAME.into(), name.into());
             node.unschedulable = words.has("cordoned");
-            node.draining = stage.is_draining();
+            node.draining = stage.is_draining() || words.has("cancelled");
             node.protection_reason = words.has("held").then(|| "told to".into());
             // Its kubelet is ready sooner if it is only a taint that holds it back.
             node.ready = !words.has("booting") || words.text("taint").is_some();

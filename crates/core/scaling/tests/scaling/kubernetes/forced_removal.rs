@@ -162,3 +162,30 @@ fn pods_of_outdated_machines_move_to_those_that_stay() {
         "#]],
     );
 }
+
+#[test]
+fn a_cancelled_drain_uses_its_budget_until_its_taint_is_gone() {
+    let cluster = |state: &str| {
+        format!(
+            "policy drains=1
+             pool small cpu=4 mem=16
+             node n1 small {state}
+             node n2 small outdated
+             pods 1 web cpu=3 mem=1 on=n1"
+        )
+    };
+    check(
+        &cluster("cancelled"),
+        &expect![[r#"
+        keep n1: no_place pod web-00000,why alone
+        keep n2: drain_budget, unneeded
+    "#]],
+    );
+    check(
+        &cluster(""),
+        &expect![[r#"
+        remove n2 as outdated
+        keep n1: no_place pod web-00000,why alone
+    "#]],
+    );
+}

@@ -69,12 +69,9 @@ impl<'a> DrainBudgets<'a> {
             budgets.deduct_pods(sim, machine);
         }
 
-        let is_draining = |machine: MachineIx| {
-            sim.machine(machine).stage.is_draining() || input.node(machine).is_some_and(|node| node.draining)
-        };
         budgets.has_one_at_a_time_drain = input
             .machine_indices()
-            .any(|machine| is_draining(machine) && budgets.is_unconfigured_without_budget(sim, machine));
+            .any(|machine| is_draining(sim, machine) && budgets.is_unconfigured_without_budget(sim, machine));
         budgets
     }
 
@@ -218,7 +215,7 @@ impl<'a> ActiveBudget<'a> {
             let counts = domains.entry(domain_of(sim, config, machine)).or_default();
             counts.total += 1;
             if config.within.is_none()
-                && sim.machine(machine).stage.is_draining()
+                && is_draining(sim, machine)
                 && (config.covers(DrainReason::Empty) || sim.has_movable_pods(machine))
             {
                 counts.disrupted += 1;
@@ -245,6 +242,11 @@ impl<'a> ActiveBudget<'a> {
     fn applies_to(&self, sim: &Simulation<'_>, machine: MachineIx, cause: RemovalCause) -> bool {
         self.config.covers(cause.into()) && selects_machine(sim, self.config, machine)
     }
+}
+
+/// Whether the machine is being drained, or still has the taint of a cancelled drain and so takes no pods.
+fn is_draining(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    sim.machine(machine).stage.is_draining() || sim.input.node(machine).is_some_and(|node| node.draining)
 }
 
 /// The managed machines that are running or draining, and that the budget's labels select.
