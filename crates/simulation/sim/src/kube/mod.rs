@@ -203,6 +203,10 @@ impl Cluster for SimKube {
             self.add_new_nodes(now, machines);
             self.mark_changed();
         }
+        // The daemon's evictor would have run since the last step, and so would have seen the pods that stop now.
+        if self.has_pod_that_stops(now) {
+            self.run_evictor(now);
+        }
         self.remove_stopped_pods(now);
         self.run_evictor(now);
         if now < self.next_reconcile_at && self.unreachable_nodes.is_empty() {

@@ -39,6 +39,11 @@ impl SimKube {
         );
     }
 
+    /// Whether the grace period of a pod has ended since the last call of [`Self::remove_stopped_pods`].
+    pub(super) fn has_pod_that_stops(&self, now: Timestamp) -> bool {
+        self.terminating.values().any(|pod| !pod.is_overdue && pod.until <= now)
+    }
+
     /// Removes the pods whose grace period has ended, unless they are stuck.
     pub(super) fn remove_stopped_pods(&mut self, now: Timestamp) {
         for pod in self.terminating.values_mut() {

@@ -24,8 +24,9 @@ fn check_days(seeds: impl Iterator<Item = u64>) {
 
 #[test]
 fn apps_stay_available_on_a_few_days() {
-    // Day 14 begins with many blocked nodes, and on day 251 two replicas of a StatefulSet stop at the same time.
-    check_days([0, 1, 2, 14, 251].into_iter());
+    // Day 14 begins with many blocked nodes. On day 31, a drain begins just before the other replica of a StatefulSet
+    // is gone, and on day 251 two replicas of one stop at the same time.
+    check_days([0, 1, 2, 14, 31, 251].into_iter());
 }
 
 #[test]
