@@ -135,9 +135,10 @@ impl Release {
 
         let spec = world.get("v1", "Pod", pod).await;
         let arguments = spec["spec"]["containers"][0]["args"].as_array().expect("arguments").iter();
-        let arguments: Vec<&str> =
-            arguments.filter_map(Value::as_str).skip_while(|word| *word != "--log-format").collect();
-        ostler.start(&arguments);
+        let arguments = arguments.filter_map(Value::as_str).skip_while(|word| *word != "--log-format");
+        // The replicas share one network, so each may listen only on the address of its pod.
+        let arguments: Vec<String> = arguments.map(|word| word.replace("0.0.0.0", &address)).collect();
+        ostler.start(&Vec::from_iter(arguments.iter().map(String::as_str)));
         let is_ready =
             async || ostler.get("/readyz").map(drop).map_err(|why| format!("{why}\n{}", ostler.last_words()));
         wait_until("the replica is ready", PATIENCE, is_ready).await;
