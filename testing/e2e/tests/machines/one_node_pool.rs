@@ -101,9 +101,13 @@ async fn a_shadow_answers_only_a_dry_run(shell: &Shell<'_>, converted: &str) {
     let said = shell.run(&format!("{asked} --dry-run"), 0, &shown).await;
     assert!(!said.contains("pod/default/general") && !said.contains("pod/default/batch"), "{said}");
 
+    // The NodePool is `WhenEmpty`, so its node is drained only with `--all`.
     let shown =
-        ["NodePools to stop:\n  batch\n", "Differences from Karpenter", "from 1 node. With --in-place"];
+        ["NodePools to stop:\n  batch\n", "Differences from Karpenter", "--all moves them", "from 0 nodes"];
     shell.run("ostler handover --from-karpenter batch --dry-run", 0, &shown).await;
+    shell
+        .run("ostler handover --from-karpenter batch --all --dry-run", 0, &["from 1 node. With --in-place"])
+        .await;
     // `script` gives the command a terminal, on which it asks.
     let on_terminal = "echo n | script -qec 'ostler handover --from-karpenter batch' /dev/null";
     shell.run(on_terminal, 1, &["This evicts up to", "[y/N]", "Nothing was changed"]).await;
