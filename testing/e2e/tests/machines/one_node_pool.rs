@@ -109,7 +109,8 @@ async fn a_shadow_answers_only_a_dry_run(shell: &Shell<'_>, converted: &str) {
         .run("ostler handover --from-karpenter batch --all --dry-run", 0, &["from 1 node. With --in-place"])
         .await;
     // `script` gives the command a terminal, on which it asks.
-    let on_terminal = "echo n | script -qec 'ostler handover --from-karpenter batch' /dev/null";
+    shell.write("answer", "n\n");
+    let on_terminal = "/usr/bin/script -qec 'ostler handover --from-karpenter batch' /dev/null <answer";
     shell.run(on_terminal, 1, &["This evicts up to", "[y/N]", "Nothing was changed"]).await;
     assert_eq!(limit(shell, "batch"), "40");
 
