@@ -46,7 +46,8 @@ pub struct Tuning {
     pub wait_factor_max: u64,
     /// How many machines may be added to a replacement that the scheduler would not fill as planned.
     pub added_machines_max: usize,
-    /// Require a replacement to work even if the scheduler deviates from Ostler's model of it.
+    /// Require a replacement, and a drain of a StatefulSet's pods, to work even if the scheduler deviates from Ostler's
+    /// model of it.
     pub allows_for_deviations: bool,
     /// If moved pods needed a new machine again, do not move them for a while.
     pub backs_off_after_failed_move: bool,

@@ -3,7 +3,7 @@
 //! The order decides whether all pods find a node, so a simulated drain must use the same one as the real drain. That
 //! evicts pods by [`PodSpec::eviction_order`], but holds back those that a PodDisruptionBudget or the default limit of
 //! their app does not allow yet, and the last replica of an app whose replicas are all on the node. Here, an app is the
-//! pods with one spec.
+//! pods with one spec. A *late* successor, such as that of a StatefulSet's pod, is created only once the pod is gone.
 
 use crate::kubernetes::bound_pods::BoundPod;
 use crate::kubernetes::scale_down::keep::PdbIndex;
@@ -97,8 +97,16 @@ impl EvictionOrder {
             }
         }
 
+        // A late successor comes after the others, in an order that depends on how fast the pods stop. Assume the worst.
+        let lateness = |pod: &BoundPod| {
+            if pod.full_pod(sim.input).has_late_successor() {
+                Some(Reverse(self.ranks[pod.spec]))
+            } else {
+                None
+            }
+        };
         // kube-scheduler can place a pod with a required affinity only after its target has a node.
-        waves.immediate.sort_by_key(|pod| has_required_affinity(sim, pod.spec));
+        waves.immediate.sort_by_key(|pod| (has_required_affinity(sim, pod.spec), lateness(pod)));
         // The order of the delayed pods depends on startup times, so assume the worst one.
         waves.delayed.sort_by_key(|pod| Reverse(self.ranks[pod.spec]));
         waves

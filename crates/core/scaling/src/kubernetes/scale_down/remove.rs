@@ -21,6 +21,7 @@ use crate::fleet::MachineIx;
 use crate::kubernetes::bound_pods::PodRole;
 use crate::kubernetes::scale_down::keep::{MachineCounts, utilization};
 use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
+use crate::kubernetes::scheduler::predict::score;
 use crate::kubernetes::simulation::{Simulation, empty_launch_limits};
 use crate::kubernetes::types::{Change, KeepReason};
 use alloc::collections::BTreeSet;
@@ -143,12 +144,23 @@ fn try_removal(
     Removal { machine, cause }: Removal,
 ) -> Result<Trial, DrainFailure> {
     let change = Change::removal(machine);
-    let trial = drains.try_change(sim, &change)?;
 
-    // The saving of a replacement was checked as a whole before its launch.
+    // A replacement was checked as a whole before its launch.
     let must_save_money =
         matches!(cause, RemovalCause::Idle | RemovalCause::Underused | RemovalCause::Consolidated)
             && !sim.machine(machine).is_being_replaced();
+
+    // If a successor finds no room, its drain is usually cancelled. But the successor of a StatefulSet's pod appears
+    // only when the drain is over, so its room must not depend on which nodes the scheduler prefers.
+    let has_late_successor =
+        sim.movable_pods(machine).any(|pod| pod.full_pod(sim.input).has_late_successor());
+    if must_save_money && has_late_successor && sim.input.tuning.allows_for_deviations {
+        for score in score::DEVIATIONS {
+            drains.dry_run(sim, &change, score)?;
+        }
+    }
+
+    let trial = drains.try_change(sim, &change)?;
     let displaced = &trial.displaced_headroom;
     if must_save_money
         && !is_worthwhile_after_restoring(sim, templates, &mut drains.destinations, &change, displaced)
