@@ -157,8 +157,7 @@ impl Drains {
             for pod in pods {
                 // If the node stays, its other pods count for topology spread constraints until it is their turn.
                 sim.unplace(pod, node);
-                let as_planned = planned_destination(sim, pod.full_pod(sim.input));
-                match as_planned.or_else(|| find_destination(sim, pod.spec, planned)) {
+                match choose_destination(sim, pod.full_pod(sim.input), planned) {
                     Some(destination) => {
                         sim.cluster.place(pod.spec, destination);
                         moved.push(MovedPod { index: pod.index, spec: pod.spec, destination });
@@ -353,6 +352,34 @@ fn can_cancel(sim: &Simulation<'_>, index: MachineIx) -> bool {
         }
         Some(_) => true,
     }
+}
+
+/// The node to which an evicted pod is expected to move, if there is one.
+fn choose_destination(
+    sim: &mut Simulation<'_>,
+    pod: &Pod,
+    planned: &mut UnclaimedPlacements,
+) -> Option<NodeIx> {
+    let mut choose = |sim: &Simulation<'_>| {
+        planned_destination(sim, pod).or_else(|| find_destination(sim, pod.spec, planned))
+    };
+
+    // A machine that has no node yet is no topology domain for the scheduler, so it keeps the pod from no other node.
+    // Otherwise the machine that was launched for one replica would be taken by another, and a second would follow.
+    if sim.cluster.has_required_spread(pod.spec) {
+        let checkpoint = sim.cluster.checkpoint();
+        for machine in sim.input.machine_indices() {
+            if let (None, Some(node)) = (sim.machine(machine).node, sim.nodes[machine]) {
+                sim.cluster.remove_node(node);
+            }
+        }
+        let existing = choose(sim);
+        sim.cluster.revert(checkpoint);
+        if existing.is_some() {
+            return existing;
+        }
+    }
+    choose(sim)
 }
 
 /// The node that was planned for the pod when its drain began, if the pod still fits there.
