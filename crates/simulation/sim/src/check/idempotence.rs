@@ -3,8 +3,9 @@
 //! makes to one machine's record.
 //!
 //! There are three exceptions. At a limit, up to four further plans may add to the first, if none undoes an earlier
-//! one. One further plan may swap the machines that are kept for `request_resources`. And the policy that imitates
-//! Ray's own autoscaler gets several rounds.
+//! one. Plans that only drain further outdated nodes are not counted, because the budgets set their number. One further
+//! plan may swap the machines that are kept for `request_resources`. And the policy that imitates Ray's own autoscaler
+//! gets several rounds.
 
 use ostler_lifecycle::{Event, Instance};
 use ostler_model::{InstanceId, LaunchCause, RemovalCause};
@@ -39,6 +40,7 @@ pub(crate) fn check_idempotence(snapshot: &Snapshot, first: &Plan) -> Result<(),
     let allowed_follow_ups = if !is_ray_exact && is_at_a_limit(&next, first) { MAX_FOLLOW_UPS } else { 0 };
 
     let mut earlier = vec![first.steps.clone()];
+    let mut follow_ups = 0;
     loop {
         let further = plan(&next);
         if further.steps.is_empty() {
@@ -46,7 +48,8 @@ pub(crate) fn check_idempotence(snapshot: &Snapshot, first: &Plan) -> Result<(),
         }
 
         let undoes_earlier = further.steps.iter().any(|step| earlier.iter().any(|steps| undoes(step, steps)));
-        let is_allowed_follow_up = earlier.len() <= allowed_follow_ups;
+        follow_ups += usize::from(!further.steps.iter().all(begins_renewal_drain));
+        let is_allowed_follow_up = allowed_follow_ups > 0 && follow_ups <= allowed_follow_ups;
         let is_second_plan = earlier.len() == 1;
         let is_allowed = is_allowed_follow_up
             || (is_second_plan && swaps_explicit_request_machines(first, &further.steps));
@@ -96,6 +99,11 @@ fn is_forced(step: &Step) -> bool {
             cause: MaxPerPool | MaxTotal | Outdated | UnneededWhileStarting | RemovedFromConfig | Unready
         } | Reason::Wanted { cause: LaunchCause::Min }
     )
+}
+
+fn begins_renewal_drain(step: &Step) -> bool {
+    matches!(step.event, Some(Event::DrainRequested { .. }))
+        && matches!(step.reason, Reason::Removed { cause: RemovalCause::Outdated })
 }
 
 /// Whether the `second` plan only swaps machines that the `first` kept for a `request_resources` call.
