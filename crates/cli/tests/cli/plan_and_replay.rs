@@ -71,6 +71,7 @@ fn snapshot(tasks: &[(&[(&str, i64)], u64)]) -> Snapshot {
         reports: Vec::new(),
         instances: Vec::new(),
         memory: Memory { seed: 42, session: "s1".to_owned(), ..Memory::default() },
+        last_search: None,
     }
 }
 

@@ -139,6 +139,7 @@ impl Recorder {
             reports: Vec::new(),
             instances: Vec::new(),
             memory: Memory::default(),
+            last_search: None,
         };
         Self { shadow: Some(shadow), ..Self::new(test_env, kind, 0) }
     }

@@ -6,7 +6,7 @@
 //! 4. After the commit, the engine dispatches the effects that the records require, and publishes the status.
 //!
 //! Each workload has at most one load, plan or commit in progress. Inputs that arrive meanwhile are stored for the next
-//! cycle. Before each input, the engine checks for clock jumps, so that a suspended host does not make timeouts expire.
+//! cycle. Only the [search for savings](crate::search_schedule) runs beside that cycle. Before each input, the engine checks for clock jumps, so that a suspended host does not make timeouts expire.
 //!
 //! A *workload* is one Ray, Kubernetes or Polars cluster, and the engine's state for it is a [`WorkloadSession`]. An
 //! *instance record* is the stored state of one machine, and an *effect* is the call, such as a launch, that its state
@@ -29,7 +29,7 @@ use ostler_model::{
     CloudInstance, CloudPhase, EffectOutcome, EffectReport, InstanceId, Millis, Observed, Offering,
     ProviderId, Scale, Timestamp, WorkloadId, WorkloadState,
 };
-use ostler_planner::{Listings, Plan};
+use ostler_planner::{Listings, Plan, SearchResult};
 
 /// Clocks that differ by less than this count as equal.
 pub(crate) const CLOCK_TOLERANCE: Millis = Millis::secs(1);
@@ -169,6 +169,9 @@ impl Engine {
             Input::Planned { workload, plan } => self.handle_plan(now, &workload, plan, &mut outputs),
             Input::PlanFailed { workload, message } => {
                 self.handle_plan_failure(workload, message, &mut outputs)
+            }
+            Input::Searched { workload, snapshot_at, result } => {
+                self.handle_search_result(now, workload, snapshot_at, result, &mut outputs)
             }
             Input::Committed { workload, version } => {
                 self.handle_commit(now, &workload, version, &mut outputs)
@@ -316,6 +319,22 @@ impl Engine {
         }
     }
 
+    /// Keeps the result of a search for savings, and schedules a plan if it is news. Raises an alarm for a failure.
+    fn handle_search_result(
+        &mut self,
+        now: Timestamp,
+        workload: WorkloadId,
+        snapshot_at: Timestamp,
+        result: Result<SearchResult, String>,
+        outputs: &mut Vec<Output>,
+    ) {
+        let Some(session) = self.sessions.get_mut(&workload) else { return };
+        if let Err(message) = &result {
+            outputs.push(Output::Alarm(Alarm::PlanFailed { workload, message: message.clone() }));
+        }
+        session.is_dirty |= session.searches.finish(now, snapshot_at, result.ok());
+    }
+
     /// Applies a successful commit to the session, and starts the work that was waiting for the commit.
     fn handle_commit(
         &mut self,
@@ -393,12 +412,18 @@ impl Engine {
     }
 
     /// Requests a plan for each idle workload that needs one, once the workload and all its providers have been polled.
+    /// If a search for savings is due, it gets the same snapshot.
     fn start_due_plans(&mut self, now: Timestamp, outputs: &mut Vec<Output>) {
         for session in self.sessions.values_mut() {
             let is_due = matches!(session.stage, Stage::Idle) && session.needs_plan(now);
             if is_due && session.has_polled_all_sources(&self.listings) {
                 let snapshot = session.start_planning(now, &self.listings);
-                outputs.push(Output::Plan { snapshot });
+                outputs.push(Output::Plan { snapshot: snapshot.clone() });
+                if let Some((policy, _)) = snapshot.kubernetes()
+                    && session.searches.begin_if_due(now, policy)
+                {
+                    outputs.push(Output::Search { snapshot });
+                }
             }
         }
     }

@@ -11,7 +11,7 @@ use ostler_model::{
     CloudInstance, EffectReport, Observed, Offering, Policy, ProviderId, ScaleRequest, Timestamp, WorkloadId,
     WorkloadState,
 };
-use ostler_planner::{Action, Memory, Plan};
+use ostler_planner::{Action, Memory, Plan, SearchResult};
 
 /// An event that the caller passes to [`Engine::handle`](crate::Engine::handle).
 #[allow(clippy::large_enum_variant, reason = "inputs are handled one at a time, and moved only once")]
@@ -38,6 +38,14 @@ pub enum Input {
     Planned { workload: WorkloadId, plan: Plan },
     /// The planner failed with an internal error. The engine plans again only after another observation or tick.
     PlanFailed { workload: WorkloadId, message: String },
+    /// The search that an [`Output::Search`](crate::Output::Search) requested has ended.
+    Searched {
+        workload: WorkloadId,
+        /// The time of the snapshot that was searched.
+        snapshot_at: Timestamp,
+        /// The findings, or the message of an internal error.
+        result: Result<SearchResult, String>,
+    },
     /// An [`Output::Commit`](crate::Output::Commit) has succeeded.
     Committed {
         workload: WorkloadId,

@@ -18,6 +18,8 @@ pub enum Output {
     Load { workload: WorkloadId },
     /// Run the planner on the snapshot. Any thread may do this.
     Plan { snapshot: Arc<Snapshot> },
+    /// Search the snapshot for savings with [`ostler_planner::search_for_savings`]. Plans must not wait for this.
+    Search { snapshot: Arc<Snapshot> },
     /// Write the plan to the store in one transaction.
     Commit {
         workload: WorkloadId,

@@ -16,6 +16,7 @@ use crate::input::{Request, WorkloadSetup};
 use crate::node_matching::match_nodes_to_machines;
 use crate::output::Output;
 use crate::requests::PendingReply;
+use crate::search_schedule::SearchSchedule;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -85,6 +86,7 @@ pub(crate) struct WorkloadSession {
     has_unchanged_poll: bool,
     /// Unchanged polls trigger no plan before this time.
     throttled_until: Timestamp,
+    pub(crate) searches: SearchSchedule,
 
     /// How far the Kubernetes cluster's clock is known to be ahead of Ostler's.
     cluster_clock_skew: Millis,
@@ -146,6 +148,7 @@ impl WorkloadSession {
             is_dirty: false,
             has_unchanged_poll: false,
             throttled_until: Timestamp(0),
+            searches: SearchSchedule::default(),
             cluster_clock_skew: Millis(0),
             unobserved_time: None,
             missed_requests_until: Timestamp(0),
@@ -284,6 +287,7 @@ impl WorkloadSession {
         self.next_early_poll_at = None;
 
         self.throttled_until = now;
+        self.searches = SearchSchedule::default();
         self.is_reconciled = false;
         self.is_dirty = true;
         if matches!(self.stage, Stage::Planning(_)) {
@@ -358,6 +362,9 @@ impl WorkloadSession {
 
     /// Enters [`Stage::Planning`], and returns the snapshot to plan.
     pub(crate) fn start_planning(&mut self, now: Timestamp, listings: &Listings) -> Arc<Snapshot> {
+        if self.is_dirty {
+            self.searches.record_change();
+        }
         self.is_dirty = false;
         self.has_unchanged_poll = false;
         self.skip_possibly_used_serials(listings);
@@ -533,6 +540,7 @@ impl WorkloadSession {
             reports: self.reports.clone(),
             instances,
             memory: self.memory.clone(),
+            last_search: self.setup.policy.kubernetes().and_then(|_| self.searches.result(now)),
         };
 
         // The shortlist depends on the rest of the snapshot, so the offerings are filled in last.

@@ -218,6 +218,7 @@ fn snapshot(count: usize, scenario: Scenario) -> Snapshot {
         reports,
         memory: Memory { serial: count as u64, session: "s".into(), ..Memory::default() },
         instances,
+        last_search: None,
     }
 }
 

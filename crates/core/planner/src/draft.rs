@@ -17,6 +17,7 @@ use crate::plan::{Note, Plan, Severity, Step, Subject};
 use crate::reason::{HoldReason, Reason};
 use crate::report::Report;
 use crate::report::removal_times::RemovalTimes;
+use crate::search::SearchResult;
 use crate::snapshot::Snapshot;
 use crate::snapshot::listing_times::ListingTimes;
 use crate::snapshot::notices::Notices;
@@ -73,6 +74,10 @@ pub(crate) struct Draft<'a> {
     pub(crate) expensive_fallback: Option<ExpensiveFallback>,
     /// Nodes with a status that this version of Ostler does not know.
     pub(crate) unknown_status_nodes: BTreeSet<NodeId>,
+    /// The result of an earlier search for savings. `None` if this plan searches.
+    pub(crate) last_search: Option<&'a SearchResult>,
+    /// What this plan's own search for savings has found.
+    pub(crate) search: SearchResult,
     /// The records that this plan has created or changed.
     changed: BTreeSet<Serial>,
     /// The records that this plan deletes.
@@ -120,6 +125,8 @@ impl<'a> Draft<'a> {
             blocked_by_probe: BTreeSet::new(),
             expensive_fallback: None,
             unknown_status_nodes: BTreeSet::new(),
+            last_search: None,
+            search: SearchResult::default(),
             changed: BTreeSet::new(),
             forgotten: Vec::new(),
             steps: Vec::new(),

@@ -26,6 +26,7 @@ use crate::ray::sizes::MeasuredSizes;
 use crate::reason::Reason;
 use crate::report::Report;
 use crate::report::pool_rows;
+use crate::search::SearchResult;
 use crate::shortlist;
 use crate::snapshot::Snapshot;
 use crate::snapshot::addresses;
@@ -155,7 +156,7 @@ pub enum Severity {
 pub fn plan(snapshot: &Snapshot) -> Plan {
     // A pool can have thousands of offerings, so plan with a shortlist of those that could be the best choice.
     let shortlisted = shortlist::narrow_listed_offerings(snapshot);
-    let mut plan = run_steps(&shortlisted);
+    let mut plan = run_steps(&shortlisted, snapshot.last_search.as_deref()).plan;
 
     // Shadow mode is a dry run: its decisions are reported, but not carried out.
     if shortlisted.policy.is_shadow() {
@@ -171,8 +172,16 @@ pub fn plan(snapshot: &Snapshot) -> Plan {
     plan
 }
 
-/// Prepares the snapshot, and runs the steps that the state of the workload allows.
-fn run_steps(snapshot: &Snapshot) -> Plan {
+/// The results of one run of the planner's steps.
+pub(crate) struct Outcome {
+    pub(crate) plan: Plan,
+    /// Empty unless the run has searched for savings.
+    pub(crate) search: SearchResult,
+}
+
+/// Prepares the snapshot, and runs the steps that the state of the workload allows. Searches for savings unless
+/// `last_search` is given.
+pub(crate) fn run_steps(snapshot: &Snapshot, last_search: Option<&SearchResult>) -> Outcome {
     // Hide the machines without proof of ownership first, so that no step can adopt or terminate them.
     let cluster_match = cluster::identify(snapshot);
     let (snapshot, unowned) = ownership::hide_unowned(snapshot, &cluster_match);
@@ -189,11 +198,12 @@ fn run_steps(snapshot: &Snapshot) -> Plan {
 
     let mut draft = Draft::new(snapshot);
     draft.report.unowned = unowned;
+    draft.last_search = last_search;
     if snapshot.policy.shutdown.is_some() {
-        return plan_shutdown(draft, &cluster_match);
+        return Outcome { plan: plan_shutdown(draft, &cluster_match), search: SearchResult::default() };
     }
     let Some((state, observed_at)) = snapshot.observed_state() else {
-        return draft.finish_unobserved();
+        return Outcome { plan: draft.finish_unobserved(), search: SearchResult::default() };
     };
 
     // Remember which cluster was observed, and update the records from the providers' listings.
@@ -206,7 +216,8 @@ fn run_steps(snapshot: &Snapshot) -> Plan {
         steps::confirm_membership(&mut draft, &cluster_match);
         reconcile(&mut draft, state, observed_at, sizes);
     }
-    clean_up_and_finish(draft)
+    let search = core::mem::take(&mut draft.search);
+    Outcome { plan: clean_up_and_finish(draft), search }
 }
 
 /// Runs the steps that rely on the observed cluster being the one that the records belong to.

@@ -99,6 +99,7 @@ impl WhatIfCluster {
             listings: BTreeMap::new(),
             reports: Vec::new(),
             instances: Vec::new(),
+            last_search: None,
         };
 
         // Each existing node gets an instance record, as if Ostler had adopted it.

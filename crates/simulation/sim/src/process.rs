@@ -73,6 +73,8 @@ pub(crate) enum SimAction {
     Deliver { delay: Millis, input: Box<Input> },
     /// Feed a plan to the engine after the simulated planning time.
     DeliverPlan(Arc<Snapshot>, Box<Plan>),
+    /// Feed the result of a search for savings to the engine, after the simulated time of the search.
+    DeliverSearch(Box<Input>),
     /// Set a timer that calls [`Process::poll`].
     Poll { delay: Millis, source: Source, generation: u64 },
     /// Reload the configuration, because a provider reports other restrictions than before, such as its own minimum
@@ -237,6 +239,7 @@ impl Process {
         let action = match output {
             Output::Load { workload } => SimAction::send_now(Call::Load(workload)),
             Output::Plan { snapshot } => return run_planner(snapshot),
+            Output::Search { snapshot } => SimAction::DeliverSearch(Box::new(run_search(&snapshot))),
             Output::Commit { workload, expected_version, plan } => {
                 let commit = codec::encode_commit(workload, &plan, expected_version, self.term);
                 SimAction::send_now(Call::Commit(Box::new(commit), plan))
@@ -411,5 +414,15 @@ fn run_planner(snapshot: Arc<Snapshot>) -> Vec<SimAction> {
                 SimAction::Violation { check: "audit", message: "the planner panicked".to_owned() },
             ]
         }
+    }
+}
+
+/// Searches for savings, and returns the input that reports the result. The engine raises an alarm for a panic.
+pub(crate) fn run_search(snapshot: &Snapshot) -> Input {
+    let result = catch_unwind(AssertUnwindSafe(|| ostler_planner::search_for_savings(snapshot)));
+    Input::Searched {
+        workload: snapshot.workload.clone(),
+        snapshot_at: snapshot.now,
+        result: result.map_err(|_| "the search for savings panicked".to_owned()),
     }
 }

@@ -155,6 +155,7 @@ impl Inventory {
             reports: Vec::new(),
             instances: stored.records.clone(),
             memory: stored.memory.clone(),
+            last_search: None,
         })
     }
 

@@ -39,6 +39,7 @@ pub async fn take_snapshot(configuration: &Configuration) -> Result<Snapshot, Da
         listings: offerings.iter().map(empty_listing).collect(),
         reports: Vec::new(),
         instances: Vec::new(),
+        last_search: None,
     };
 
     // Like the daemon, drop the catalogue's offerings that are no better than a cheaper one. Then invent a machine for

@@ -70,6 +70,7 @@ pub(crate) async fn detect(
         reports: Vec::new(),
         instances,
         memory,
+        last_search: None,
     };
 
     // Like the daemon, first drop the catalogue's machine types that are no better than a cheaper one.

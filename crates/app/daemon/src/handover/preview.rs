@@ -254,6 +254,9 @@ fn add_machine(snapshot: &mut Snapshot, node: &KubeNode, offering: &Offering) {
 /// Returns the report of the second of two consecutive plans. The first plan only creates instance records for the new
 /// machines; the second can decide whether their nodes are needed.
 fn plan_twice(mut snapshot: Snapshot) -> Report {
+    // The last search for savings did not consider the nodes that are taken over, so these plans search by themselves.
+    snapshot.last_search = None;
+
     // Apply the first plan as a commit would. A changed record replaces the one with the same key, its `serial`.
     // `memory` is the state that the planner keeps between plans.
     let first_plan = ostler_planner::plan(&snapshot);

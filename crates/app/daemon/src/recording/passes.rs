@@ -115,6 +115,7 @@ pub(crate) mod tests {
             listings: Default::default(),
             reports: Vec::new(),
             instances: Vec::new(),
+            last_search: None,
         }
     }
 

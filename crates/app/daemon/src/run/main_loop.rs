@@ -392,6 +392,7 @@ impl MainLoop {
                 let status = self.status.clone();
                 self.plan_runner.spawn_plan(snapshot, move |duration| status.record_plan_duration(duration));
             }
+            Output::Search { snapshot } => self.plan_runner.spawn_search(snapshot),
             Output::Commit { workload, expected_version, plan } => {
                 // Collect the evictions that have led to this plan, so that they go into the journal with it.
                 self.status.update_archive();

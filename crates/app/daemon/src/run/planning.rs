@@ -81,6 +81,27 @@ impl PlanRunner {
         });
     }
 
+    /// Starts a search for savings on a thread of its own, and sends the result to the main loop.
+    pub(crate) fn spawn_search(&self, snapshot: Arc<Snapshot>) {
+        let runner = self.clone();
+        tokio::task::spawn_blocking(move || {
+            let start = std::time::Instant::now();
+            let result = catch_unwind(AssertUnwindSafe(|| ostler_planner::search_for_savings(&snapshot)));
+            let workload = snapshot.workload.clone();
+            tracing::debug!(%workload, micros = elapsed_micros(start), "searched for savings");
+
+            if result.is_err() {
+                // Without the last result, a plan of the saved snapshot repeats the search that has failed.
+                runner.save_failed_snapshot(&Snapshot { last_search: None, ..Snapshot::clone(&snapshot) });
+            }
+            let result = result.map_err(|panic| panic_message(panic.as_ref()));
+
+            // Sending fails only if the daemon is stopping.
+            let _ =
+                runner.inputs.blocking_send(Input::Searched { workload, snapshot_at: snapshot.now, result });
+        });
+    }
+
     /// Records how the workload has changed since its previous snapshot.
     fn record_changes(&self, dir: &Path, snapshot: &Snapshot) {
         let mut recorders = self.recorders.lock();

@@ -134,7 +134,9 @@ impl StatusStore {
                     entry.cluster.clone_from(&observed.cluster);
                 }
             }
-            Input::PlanFailed { .. } => state.counters.passes_failed += 1,
+            Input::PlanFailed { .. } | Input::Searched { result: Err(_), .. } => {
+                state.counters.passes_failed += 1
+            }
             Input::Committed { .. } => state.counters.commits += 1,
             Input::CommitRefused { .. } => state.counters.commits_refused += 1,
             _ => {}

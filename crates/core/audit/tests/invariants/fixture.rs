@@ -18,6 +18,7 @@ pub(super) fn world() -> Snapshot {
         reports: Vec::new(),
         instances: vec![record(1, "a"), record(2, "a"), record(3, "a")],
         memory: Memory { serial: 3, session: "s".into(), ..Memory::default() },
+        last_search: None,
     };
     move_on(&mut snapshot, 1, "busy");
     move_on(&mut snapshot, 2, "idle");

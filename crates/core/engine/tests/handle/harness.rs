@@ -55,6 +55,7 @@ impl Loop {
                     if reports > 0 { format!(" with {reports} reports") } else { "".into() }
                 )
             }
+            Output::Search { snapshot } => format!("search {}", snapshot.workload),
             Output::Commit { workload, expected_version, plan } => {
                 let steps: Vec<String> = plan.steps.iter().map(step).collect();
                 self.plans.insert(workload.to_string(), plan);

@@ -4,6 +4,7 @@ mod clocks;
 mod harness;
 mod node_matching;
 mod requests;
+mod searches;
 
 use expect_test::expect;
 use harness::{Loop, failure, machine, node, setup};

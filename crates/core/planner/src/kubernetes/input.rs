@@ -27,8 +27,8 @@ pub(super) struct PreparedInput<'a> {
 impl<'a> PreparedInput<'a> {
     /// `broken` are the nodes that need repair. `auto_headroom` has the specs and counts of the placeholder pods for
     /// which `headroom: auto` keeps room free.
-    pub(super) fn new(
-        draft: &Draft<'_>,
+    pub(super) fn new<'d: 'a>(
+        draft: &Draft<'d>,
         policy: &'a KubePolicy,
         cluster: &'a Cluster,
         broken: &BrokenNodes,
@@ -74,6 +74,7 @@ impl<'a> PreparedInput<'a> {
             // How many checks of a node scale-down may make in one plan.
             work_limit: WORK_LIMIT,
             scan_cursor: scan_cursor(draft),
+            findings: draft.last_search.map(|search| &search.findings),
         };
         Self { input, serials }
     }
@@ -101,6 +102,10 @@ fn has_recent_scale_up(draft: &Draft<'_>, policy: &KubePolicy) -> bool {
 
 /// The node at which scale-down begins its scan, if the cluster is too large to examine in one plan.
 fn scan_cursor(draft: &Draft<'_>) -> ScanCursor {
+    // A plan that follows a search takes the nodes in the same order, so that it confirms the same removals.
+    if let Some(search) = draft.last_search {
+        return search.scan.as_ref().map(|scan| scan.from.clone()).unwrap_or_default();
+    }
     let Some(last_scan) = &draft.memory.kube.last_scan else { return ScanCursor::default() };
 
     // Planning the same moment twice must give the same plan, so the scan advances only when time does.

@@ -10,6 +10,7 @@
 use super::input::PreparedInput;
 use crate::draft::Draft;
 use crate::memory::{KubeMemory, ScanProgress, StablePods, UnneededTimer};
+use crate::search::SearchResult;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -93,14 +94,30 @@ pub(super) fn update_from_decision(draft: &mut Draft<'_>, prepared: &PreparedInp
         .recent_drains
         .retain(|drain| input.policy.drain_budgets.iter().any(|budget| budget.counts(drain, now)));
 
-    // No cursor is needed while one plan can examine all nodes.
+    update_search(draft, input, decision);
+}
+
+/// Stores where the next search for savings resumes. If this plan has searched, also keeps its findings.
+fn update_search(draft: &mut Draft<'_>, input: &ScalingInput<'_>, decision: &Decision) {
+    if let Some(search) = draft.last_search {
+        draft.memory.kube.last_scan.clone_from(&search.scan);
+        return;
+    }
+
+    // No cursor is needed while one search can examine all nodes.
     let examined_all =
         input.scan_cursor == ScanCursor::default() && decision.scan_cursor == ScanCursor::default();
-    memory.last_scan = if examined_all {
+    let scan = if examined_all {
         None
     } else {
-        Some(ScanProgress { at: now, from: input.scan_cursor.clone(), next: decision.scan_cursor.clone() })
+        Some(ScanProgress {
+            at: input.now,
+            from: input.scan_cursor.clone(),
+            next: decision.scan_cursor.clone(),
+        })
     };
+    draft.memory.kube.last_scan.clone_from(&scan);
+    draft.search = SearchResult { findings: decision.findings.clone(), scan };
 }
 
 /// Stores how much more each node has cost than its pods need.

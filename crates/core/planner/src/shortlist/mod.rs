@@ -82,6 +82,7 @@ impl Snapshot {
             reports: self.reports.clone(),
             instances: self.instances.clone(),
             memory: self.memory.clone(),
+            last_search: self.last_search.clone(),
         })
     }
 }

@@ -9,7 +9,9 @@ pub(crate) mod notices;
 
 use crate::memory::Memory;
 use crate::polars::snapshot_view::SnapshotView;
+use crate::search::SearchResult;
 use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
 use ostler_model::kube::{Cluster, KubePolicy};
@@ -41,6 +43,9 @@ pub struct Snapshot {
     pub instances: Vec<Instance>,
     /// The planner's state as of the last committed plan.
     pub memory: Memory,
+    /// The result of the last search for savings in a Kubernetes cluster. Without one, the plan searches by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_search: Option<Arc<SearchResult>>,
 }
 
 impl Snapshot {

@@ -176,6 +176,7 @@ impl Builder {
                 reports: Vec::new(),
                 instances: Vec::new(),
                 memory: Memory::default(),
+                last_search: None,
             },
             state: WorkloadState { session: "s".into(), ..WorkloadState::default() },
             seen: NOW,

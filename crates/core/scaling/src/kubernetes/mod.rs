@@ -8,6 +8,7 @@ mod app_budgets;
 mod bound_pods;
 mod decide;
 mod drain_time;
+pub mod findings;
 mod headroom;
 mod launch_quote;
 mod max_share;

@@ -8,6 +8,7 @@
 //! is room that is kept free for future pods. Prices are in millionths of the currency unit. *The policy* is the
 //! scaling algorithm, whereas the field `policy` holds the user's settings.
 
+use super::findings::Findings;
 use super::overspend::Overspend;
 use super::tuning::Tuning;
 use crate::decision::{Launch, Removal, Unfit};
@@ -71,6 +72,8 @@ pub struct ScalingInput<'a> {
     pub work_limit: u64,
     /// Where scale-down resumes in a cluster that is too large for one plan: the last [`Decision::scan_cursor`].
     pub scan_cursor: ScanCursor,
+    /// The last [`Decision::findings`], which take the place of a search for savings. With `None`, the policy searches.
+    pub findings: Option<&'a Findings>,
 }
 
 /// How many checks of a node scale-down may make in one plan. Reaching the limit takes about a second.
@@ -117,6 +120,7 @@ impl<'a> ScalingInput<'a> {
             recent_disruptions: Vec::new(),
             work_limit: WORK_LIMIT,
             scan_cursor: ScanCursor::default(),
+            findings: None,
         }
     }
 
@@ -405,6 +409,8 @@ pub struct Decision {
     pub provisioning_statuses: Vec<ProvisioningStatus>,
     /// Where scale-down resumes in the next plan.
     pub scan_cursor: ScanCursor,
+    /// What scale-down has found out about the machines that it tried to remove or replace.
+    pub findings: Findings,
     /// Headroom that no pool can provide: an index, and the number of pods without room. The index counts through
     /// [`Cluster::capacity_buffers`], and then through the headroom of the policy.
     pub missing_headroom: Vec<(usize, u32)>,

@@ -161,6 +161,7 @@ pub(super) fn snapshot_after(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
         reports: Vec::new(),
         instances,
         memory: plan.memory.as_ref().unwrap_or(&snapshot.memory).clone(),
+        last_search: snapshot.last_search.clone(),
     }
 }
 

@@ -62,6 +62,7 @@ impl ShadowCheck {
                 let plan = ostler_planner::plan(&snapshot);
                 Some(Input::Planned { workload: snapshot.workload.clone(), plan })
             }
+            Output::Search { snapshot } => Some(crate::process::run_search(&snapshot)),
             Output::Commit { workload, plan, .. } => {
                 check_no_record_changes(&workload, &plan)?;
                 if let Some(memory) = &plan.memory {

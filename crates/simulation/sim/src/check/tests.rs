@@ -223,6 +223,7 @@ fn a_plan_that_is_not_idempotent_is_caught() {
         reports: Vec::new(),
         instances: Vec::new(),
         memory: ostler_planner::Memory::default(),
+        last_search: None,
     };
     let mut first = plan(&snapshot);
     assert_eq!(check_idempotence(&snapshot, &first), Ok(()));

@@ -117,6 +117,9 @@ impl Simulation {
                     self.schedule(now + delay, QueuedEvent::Deliver { incarnation, input });
                 }
                 SimAction::DeliverPlan(snapshot, plan) => self.deliver_plan(&snapshot, *plan),
+                SimAction::DeliverSearch(input) => {
+                    self.schedule_with_latency(now, QueuedEvent::Deliver { incarnation, input });
+                }
                 SimAction::Poll { delay, source, generation } => {
                     self.schedule(now + delay, QueuedEvent::Poll { incarnation, source, generation });
                 }

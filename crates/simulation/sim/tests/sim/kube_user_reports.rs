@@ -91,8 +91,8 @@ fn sold_out_offers_are_not_tried_one_by_one() {
     world.until("it is found", minutes(180), |w| w.count("spot-20") == 1 && w.machines() == 1);
 }
 
-/// More nodes than a plan tries to replace: each plan begins where the last one ended, planning again at the same
-/// moment begins where that plan did (as all these tests demand), and that alone is no reason to plan without rest.
+/// With more nodes than one search tries to replace, each search begins where the last one ended. That alone is no
+/// reason to plan without rest.
 #[test]
 fn each_node_has_its_turn() {
     let mut world = small(230);
@@ -104,7 +104,8 @@ fn each_node_has_its_turn() {
     let mut turns = BTreeSet::new();
     for _ in 0..3 {
         let before = world.site().memory.clone();
-        world.run(Millis::secs(5));
+        let scan = before.kube.last_scan.clone();
+        world.until("the next search", minutes(1), |w| w.site().memory.kube.last_scan != scan);
         assert!(world.last().is_quiet(&before), "{}", world.picture());
         turns.extend(
             world.site().memory.kube.last_scan.as_ref().and_then(|turn| turn.next.replacement.clone()),

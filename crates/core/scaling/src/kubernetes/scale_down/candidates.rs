@@ -15,6 +15,7 @@ use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
 use crate::kubernetes::app_budgets::app_at_limit;
 use crate::kubernetes::bound_pods::BoundPod;
+use crate::kubernetes::findings::Finding;
 use crate::kubernetes::launch_quote::QuoteInput;
 use crate::kubernetes::overspend::Overspend;
 use crate::kubernetes::pod_costs::PodCosts;
@@ -68,6 +69,8 @@ pub(super) struct Candidate {
     pub(super) removal_wait: Option<RemovalWait>,
     /// What the machine has cost so far beyond the best new nodes for its pods.
     pub(super) overspend: Option<Overspend>,
+    /// What later plans need to know about the machine in order to do without a search for savings.
+    pub(super) finding: Finding,
 }
 
 impl Candidate {
@@ -209,6 +212,7 @@ impl<'a> Candidates<'a> {
                 is_costlier_than_spares: scale_up.costlier_than_spares.contains(&machine),
                 removal_wait: None,
                 overspend: overspend[machine],
+                finding: Finding::default(),
             });
         }
 
@@ -335,6 +339,9 @@ impl<'a> Candidates<'a> {
             }
             if let Some(reason) = candidate.verdict.reason() {
                 decision.kept.push((machine, reason.clone()));
+            }
+            if candidate.finding != Finding::default() {
+                decision.findings.insert(input.machines[machine].name.clone(), candidate.finding);
             }
         }
 

@@ -4,6 +4,7 @@
 use super::drain_simulator::DrainError;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
+use crate::kubernetes::findings::ReplacementShare;
 use crate::kubernetes::launch_quote::QuoteInput;
 use crate::kubernetes::types::{Change, KeepReason, RemovalWait};
 use alloc::boxed::Box;
@@ -31,6 +32,10 @@ pub(super) enum Proposal {
     Replace { change: Change, quote_input: Option<Box<QuoteInput>> },
     /// The machine can be removed or replaced, but not yet.
     Wait { machine: MachineIx, reason: KeepReason, removal_wait: Option<RemovalWait> },
+    /// The machine is one of those that the cluster could do without, if pods were packed tightly.
+    Select(MachineIx),
+    /// The machine is one of those that were chosen for a replacement that saves money.
+    Choose { machine: MachineIx, share: ReplacementShare },
     /// The pass cannot remove the machine.
     Keep { machine: MachineIx, obstacle: Obstacle },
     /// The machine is one of those that have to be removed to meet a maximum.
@@ -41,7 +46,13 @@ pub(super) enum Proposal {
 
 /// Why a pass cannot remove a machine.
 pub(super) enum Obstacle {
-    /// The simulated drain of the machine failed.
+    /// The machine's pods have no room on the other nodes, even when they are packed tightly.
+    NoRoom(DrainError),
+    /// The last search for savings found no room for the machine's pods, for this reason.
+    NoRoomInLastSearch(KeepReason),
+    /// The machine's pods have room, but only the next search for savings can tell whether it is the best to remove.
+    AwaitsSearch,
+    /// The pods have room, but not where kube-scheduler would put them.
     CannotDrain(DrainError),
     /// The machine is to receive the pods of another machine.
     ReceivesPods,

@@ -141,21 +141,18 @@ fn try_removal(
     sim: &mut Simulation<'_>,
     templates: &mut TemplateNodes,
     drains: &mut DrainSimulator,
-    Removal { machine, cause }: Removal,
+    removal: Removal,
 ) -> Result<Trial, DrainFailure> {
+    let machine = removal.machine;
     let change = Change::removal(machine);
-
-    // A replacement was checked as a whole before its launch.
-    let must_save_money =
-        matches!(cause, RemovalCause::Idle | RemovalCause::Underused | RemovalCause::Consolidated)
-            && !sim.machine(machine).is_being_replaced();
+    let must_save_money = only_saves_money(sim, removal);
 
     // If a successor finds no room, its drain is usually cancelled. But the successor of a StatefulSet's pod appears
     // only when the drain is over, so its room must not depend on which nodes the scheduler prefers.
     let has_late_successor =
         sim.movable_pods(machine).any(|pod| pod.full_pod(sim.input).has_late_successor());
-    if must_save_money && has_late_successor && sim.input.tuning.allows_for_deviations {
-        for score in score::DEVIATIONS {
+    if must_save_money && has_late_successor {
+        for &score in score::deviations(sim.input.tuning) {
             drains.dry_run(sim, &change, score)?;
         }
     }
@@ -182,7 +179,7 @@ struct Selection<'s, 'a> {
     /// For each machine, whether it has yet to be selected or rejected.
     is_undecided: Vec<bool>,
     selected: Vec<Removal>,
-    /// The proposals for rejected machines, and for those above a maximum.
+    /// A proposal for each machine that was selected or rejected, and for those above a maximum.
     proposals: Vec<Proposal>,
 }
 
@@ -190,16 +187,22 @@ impl Selection<'_, '_> {
     /// Selects the machine if its pods and headroom fit elsewhere, if its replacement has been launched, or if it is
     /// removed for having been NotReady for too long. Rejects it otherwise. Returns whether it was selected.
     fn try_select(&mut self, machine: MachineIx, offering: OfferingIx, cause: RemovalCause) -> bool {
+        let removal = Removal { machine, cause };
         match self.tight_drains.try_change(self.sim, &Change::removal(machine)) {
+            Ok(trial) if only_saves_money(self.sim, removal) && !self.sim.may_select(machine) => {
+                self.tight_drains.undo(self.sim, trial);
+                self.reject(machine, Obstacle::AwaitsSearch);
+                return false;
+            }
             Ok(trial) => {
                 self.tight_drains.commit(self.sim, trial);
             }
             // The machine's replacement was sized for the scheduler's placement, not for this packing. So leave the
             // decision to `confirm_removals`.
             Err(_) if self.sim.machine(machine).is_being_replaced() => {}
-            Err(_) if removes_timed_out_node(self.sim, Removal { machine, cause }) => {}
+            Err(_) if removes_timed_out_node(self.sim, removal) => {}
             Err(failure) => {
-                self.reject(machine, Obstacle::CannotDrain(failure.error));
+                self.reject(machine, Obstacle::NoRoom(failure.error));
                 return false;
             }
         }
@@ -209,7 +212,8 @@ impl Selection<'_, '_> {
             self.counts.remove_running(offering);
         }
         self.is_undecided[machine] = false;
-        self.selected.push(Removal { machine, cause });
+        self.selected.push(removal);
+        self.proposals.push(Proposal::Select(machine));
         true
     }
 
@@ -322,7 +326,7 @@ impl Selection<'_, '_> {
         }
     }
 
-    /// Why the machine is kept even if its pods fit elsewhere.
+    /// Why the machine is kept without a simulation of its drain.
     fn find_obstacle(
         &self,
         machine: MachineIx,
@@ -354,8 +358,18 @@ impl Selection<'_, '_> {
             return Some(Obstacle::NotWorthMoving(KeepReason::MovesCostMore));
         }
         // If the last move of these pods saved nothing, they are not moved again for a while.
-        machine_info.in_move_backoff.then_some(Obstacle::NotWorthMoving(KeepReason::MoveBackoff))
+        if machine_info.in_move_backoff {
+            return Some(Obstacle::NotWorthMoving(KeepReason::MoveBackoff));
+        }
+        sim.known_lack_of_room(machine).cloned().map(Obstacle::NoRoomInLastSearch)
     }
+}
+
+/// Whether the removal has no other purpose than to save money. That of a replaced machine does not count, because the
+/// replacement was judged as a whole before its launch.
+fn only_saves_money(sim: &Simulation<'_>, Removal { machine, cause }: Removal) -> bool {
+    matches!(cause, RemovalCause::Idle | RemovalCause::Underused | RemovalCause::Consolidated)
+        && !sim.machine(machine).is_being_replaced()
 }
 
 /// Whether the removal is of a node that has been NotReady for too long. Its pods need no room elsewhere: they are

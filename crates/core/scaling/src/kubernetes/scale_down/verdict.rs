@@ -96,9 +96,19 @@ impl<'a> Candidates<'a> {
                     self.machines[machine].removal_wait = removal_wait;
                     self.machines[machine].verdict = Verdict::Unneeded(reason);
                 }
+                Proposal::Select(machine) => self.machines[machine].finding.is_selected = true,
+                Proposal::Choose { machine, share } => {
+                    self.machines[machine].finding.replacement = Some(share)
+                }
                 Proposal::Keep { machine, obstacle } => {
-                    if matches!(obstacle, Obstacle::CannotDrain(DrainError::WorkLimit)) {
+                    if let Obstacle::NoRoom(DrainError::WorkLimit)
+                    | Obstacle::CannotDrain(DrainError::WorkLimit) = obstacle
+                    {
                         self.resume_removals_at(sim, machine);
+                    }
+                    if let Obstacle::NoRoom(error) = obstacle {
+                        self.machines[machine].finding.no_room =
+                            Some(self.reason_for_error(sim, machine, error));
                     }
                     self.machines[machine].verdict = self.verdict_for_obstacle(sim, machine, obstacle);
                 }
@@ -144,9 +154,11 @@ impl<'a> Candidates<'a> {
             |reason: KeepReason| self.machines[machine].temporary_blocker.clone().unwrap_or(reason);
 
         match obstacle {
-            Obstacle::CannotDrain(error) => {
+            Obstacle::NoRoomInLastSearch(reason) => Verdict::Stuck(blocker_or(reason)),
+            Obstacle::NoRoom(error) | Obstacle::CannotDrain(error) => {
                 Verdict::Stuck(blocker_or(self.reason_for_error(sim, machine, error)))
             }
+            Obstacle::AwaitsSearch => Verdict::Stuck(blocker_or(KeepReason::NotExamined)),
             Obstacle::ReceivesPods => Verdict::Stuck(blocker_or(KeepReason::ReceivesPods)),
             Obstacle::AboveThreshold => {
                 Verdict::Stuck(blocker_or(utilization::above_threshold_reason(sim, machine)))

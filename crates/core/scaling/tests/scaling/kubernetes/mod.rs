@@ -4,6 +4,7 @@ mod apply;
 mod brute_force;
 mod closing;
 mod cost;
+mod findings;
 mod fixture;
 mod fixture_attributes;
 mod forced_removal;

@@ -2,11 +2,12 @@
 
 use super::apply::{apply, why_not};
 use super::fixture::{NOW, World};
-use ostler_model::{LaunchCause, NodeId, RemovalCause, SpecIx};
+use ostler_model::{LaunchCause, NodeId, Price, RemovalCause, SpecIx};
 use ostler_scaling::fleet::{MachineIx, Stage};
 use ostler_scaling::kubernetes::decide;
+use ostler_scaling::kubernetes::findings::{Finding, ReplacementShare};
 use ostler_scaling::kubernetes::scheduler::cluster::SimulatedCluster;
-use ostler_scaling::kubernetes::types::{Decision, Machine, OfferingOption, PlannedNode};
+use ostler_scaling::kubernetes::types::{Decision, Machine, OfferingOption, PlannedNode, ScalingInput};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Rounds after which a world is at rest: exchanges are one in a plan, and each takes two.
@@ -22,6 +23,29 @@ pub(crate) fn hold(world: &World, decision: &Decision) {
     nothing_is_bought_twice(world, decision);
     order_does_not_matter(world, decision);
     comes_to_rest(world, decision);
+    findings_repeat_the_search(world, decision);
+    wrong_findings_do_no_harm(world);
+}
+
+/// In an unchanged cluster, a plan that starts from the findings of a search removes and keeps the same machines.
+fn findings_repeat_the_search(world: &World, search: &Decision) {
+    let plan = decide(&ScalingInput { findings: Some(&search.findings), ..world.problem() });
+    assert_eq!(plan.launches, search.launches);
+    assert_eq!(plan.removals, search.removals);
+    assert_eq!(plan.unneeded, search.unneeded);
+    assert_eq!(plan.kept, search.kept);
+}
+
+/// Findings that call for removing or replacing every machine lead only to changes that are possible.
+fn wrong_findings_do_no_harm(world: &World) {
+    let share = ReplacementShare { hourly_saving: Price(1_000_000), has_overspent: true };
+    let finding = Finding { is_selected: true, no_room: None, replacement: Some(share) };
+    let findings = world.machines.iter().map(|machine| (machine.name.clone(), finding.clone())).collect();
+
+    let decision = decide(&ScalingInput { findings: Some(&findings), ..world.problem() });
+    within_bounds(world, &decision);
+    machines_have_one_fate(world, &decision);
+    places_fit(world, &decision);
 }
 
 /// No pool, group or all above its maximum, whatever is leaving or coming.

@@ -22,6 +22,7 @@ mod payback;
 mod savings;
 mod spot;
 mod steps;
+mod waits;
 
 use super::candidates::Candidates;
 use super::drain_simulator::{DrainSimulator, PendingPods};

@@ -6,11 +6,15 @@
 //! 3. Let the machines of that set wait until they have been unneeded for long enough.
 //! 4. Run the full search for the machines whose wait is over, and launch the first [step](super::steps) of the result.
 //!
+//! Steps 1 and 2 are the search. A plan that has the [findings](crate::kubernetes::findings) of one starts from the set
+//! that it chose, and repeats step 2 for that set alone once a wait is over.
+//!
 //! A machine is *wasteful* if its pods could run for at least `min_saving` less than its price. It has
 //! [*overspent*](super::payback) if its waste has added up to the cost of moving its pods. An *offering* is one kind of
 //! machine that a pool can launch.
 
 use super::finder::{Replacement, SearchOptions};
+use super::waits::Shares;
 use super::{BATCH_SIZE_MAX, ReplacementSearch, SINGLE_MACHINES_MAX};
 use crate::fleet::MachineIx;
 use crate::kubernetes::launch_quote;
@@ -18,13 +22,12 @@ use crate::kubernetes::mix::NodeSizes;
 use crate::kubernetes::scale_down::drain_simulator::{DrainFailure, NeededRoom};
 use crate::kubernetes::scale_down::keep;
 use crate::kubernetes::scale_down::proposal::Proposal;
-use crate::kubernetes::scale_down::{topology_spread, waiting};
+use crate::kubernetes::scale_down::topology_spread;
 use crate::kubernetes::scheduler::predict::score::{self, ScoreFn};
-use crate::kubernetes::types::{Change, KeepReason};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::{Millis, Price, RemovalCause};
+use ostler_model::{Millis, Price};
 
 /// For how many of the most promising replacements the drains are simulated pod by pod.
 const FINALISTS_MAX: usize = 20;
@@ -40,14 +43,14 @@ impl ReplacementSearch<'_, '_> {
         // A machine is in move backoff if the last move of its pods saved nothing.
         machines
             .retain(|&machine| self.is_replaceable(machine) && !self.sim.machine(machine).in_move_backoff);
-        let wasteful: Vec<MachineIx> =
-            machines.iter().copied().filter(|&machine| self.is_wasteful(machine)).collect();
 
         // Choose the set of machines from quick estimates, and find those whose wait is over.
-        let estimate = self
-            .replace_skew_limiting_machines(&wasteful, &machines)
-            .or_else(|| self.replace_wasteful_machines(&wasteful, &machines, proposals))?;
-        let ready = self.propose_waits(&estimate.change, proposals);
+        let estimate = if self.sim.input.findings.is_some() {
+            self.resume_chosen_replacement(&machines, proposals)?
+        } else {
+            self.search_all_machines(&machines, proposals)?
+        };
+        let ready = self.propose_waits(&self.shares_in(&estimate.change), proposals);
 
         // If the waits of all its machines are over, the estimate competes with the result of the full search.
         let search_time = Some(launch_quote::search_time(self.sim.input));
@@ -59,6 +62,55 @@ impl ReplacementSearch<'_, '_> {
         let target = self.without_like_for_like_swaps(best);
         let turns = self.next_turns(&target.change.remove);
         Some(self.first_step_or_all(target, &turns))
+    }
+
+    /// The best replacement for any of the machines.
+    fn search_all_machines(
+        &mut self,
+        machines: &[MachineIx],
+        proposals: &mut Vec<Proposal>,
+    ) -> Option<Replacement> {
+        let wasteful: Vec<MachineIx> =
+            machines.iter().copied().filter(|&machine| self.is_wasteful(machine)).collect();
+        self.replace_skew_limiting_machines(&wasteful, machines)
+            .or_else(|| self.replace_wasteful_machines(&wasteful, machines, proposals))
+    }
+
+    /// The replacement for those of the machines that the last search has chosen, if it is still feasible and one of
+    /// them is ready. Until then, only adds their waits to `proposals`, which needs no simulation.
+    fn resume_chosen_replacement(
+        &mut self,
+        machines: &[MachineIx],
+        proposals: &mut Vec<Proposal>,
+    ) -> Option<Replacement> {
+        // Without any finding, as after a restart, only the stored timers show what was chosen.
+        if machines.iter().all(|&machine| self.sim.finding(machine).is_none()) {
+            return self.feasible_replacement_for(&self.waiting_among(machines));
+        }
+
+        let shares: Shares = machines
+            .iter()
+            .filter_map(|&machine| Some((machine, self.sim.finding(machine)?.replacement?)))
+            .collect();
+        let mut waits = Vec::new();
+        if self.propose_waits(&shares, &mut waits).is_empty() {
+            proposals.append(&mut waits);
+            return None;
+        }
+
+        let chosen: Vec<MachineIx> = shares.into_iter().map(|(machine, _)| machine).collect();
+        self.feasible_replacement_for(&chosen)
+    }
+
+    /// Those of the machines that were chosen for a change earlier, and still have time on their unneeded timers.
+    fn waiting_among(&self, machines: &[MachineIx]) -> Vec<MachineIx> {
+        machines.iter().copied().filter(|&machine| self.candidates.machines[machine].is_waiting).collect()
+    }
+
+    /// A quick estimate of the new machines for exactly these old ones, if it is feasible and saves enough.
+    fn feasible_replacement_for(&mut self, old: &[MachineIx]) -> Option<Replacement> {
+        let estimate = self.cheaper_machines_for(old, None)?;
+        self.make_feasible(estimate, None)
     }
 
     /// Keeps each old machine that would be replaced by one of its own offering, unless the other pods need the room on
@@ -101,9 +153,7 @@ impl ReplacementSearch<'_, '_> {
         let others: Vec<MachineIx> =
             wasteful.iter().copied().filter(|machine| !limiting.contains(machine)).collect();
         for prefix in doubling_prefixes(&others) {
-            if let Some(replacement) = self.cheaper_machines_for(&[&limiting, prefix].concat(), None)
-                && let Some(feasible) = self.best_feasible([replacement].into())
-            {
+            if let Some(feasible) = self.feasible_replacement_for(&[&limiting, prefix].concat()) {
                 return Some(feasible);
             }
         }
@@ -119,10 +169,8 @@ impl ReplacementSearch<'_, '_> {
         proposals: &mut Vec<Proposal>,
     ) -> Option<Replacement> {
         // The machines that are waiting stay chosen while that is possible. Others can only join them.
-        let waiting: Vec<MachineIx> =
-            all.iter().copied().filter(|&machine| self.candidates.machines[machine].is_waiting).collect();
-        let kept =
-            self.cheaper_machines_for(&waiting, None).and_then(|kept| self.best_feasible([kept].into()));
+        let waiting = self.waiting_among(all);
+        let kept = self.feasible_replacement_for(&waiting);
 
         let mut replacements = self.estimate_replacements(wasteful, proposals);
 
@@ -157,8 +205,7 @@ impl ReplacementSearch<'_, '_> {
         for machine in self.machines_to_try_alone(machines, proposals) {
             let price = self.sim.machine(machine).price;
             if !covered_prices.contains(&price)
-                && let Some(replacement) = self.cheaper_machines_for(&[machine], None)
-                && let Some(replacement) = self.best_feasible([replacement].into())
+                && let Some(replacement) = self.feasible_replacement_for(&[machine])
             {
                 covered_prices.insert(price);
                 replacements.push(replacement);
@@ -195,49 +242,6 @@ impl ReplacementSearch<'_, '_> {
         !is_in_another_change
             && sim.input.may_consolidate(machine)
             && keep::all_blockers_are_young(sim, machine)
-    }
-
-    /// Proposes a wait for each old machine of the change. Returns the machines that can be replaced now.
-    fn propose_waits(&mut self, change: &Change, proposals: &mut Vec<Proposal>) -> Vec<MachineIx> {
-        let old_price = u128::from(change.old_price(self.sim).0);
-        let saving = u128::from(change.saving(self.sim).0);
-
-        // Machines that have overspent share one wait, so that they are replaced together. If `unneeded` is 10 minutes,
-        // and two of them have been unneeded for 8 and 3 minutes, both are ready in 2 minutes at the latest.
-        let mut overspent = change.remove.clone();
-        overspent.retain(|&machine| self.has_nearly_overspent(machine));
-        let first_end =
-            overspent.iter().map(|&machine| waiting::end_of_unneeded_time(self.sim, machine)).min();
-        let shared_end = if self.justifies_small_saving(&overspent, change) { first_end } else { None };
-
-        let mut ready = Vec::new();
-        for &machine in &change.remove {
-            // The machines share the saving in proportion to their prices.
-            let share = u128::from(self.sim.machine(machine).price.0) * saving / old_price.max(1);
-            let per_hour = Price(u64::try_from(share).unwrap_or(u64::MAX));
-            let mut removal_wait = waiting::removal_wait(self.sim, self.candidates, machine, per_hour);
-            if let Some(end) = shared_end
-                && overspent.contains(&machine)
-            {
-                removal_wait.ends_at =
-                    removal_wait.ends_at.min(end).max(waiting::earliest_removal(self.sim, machine));
-            }
-
-            let reason = if self.sim.input.now < removal_wait.ends_at {
-                self.candidates.machines[machine]
-                    .temporary_blocker
-                    .clone()
-                    .unwrap_or(KeepReason::AwaitsUnneededTime)
-            } else if let Some(reason) = self.reason_to_delay_launch(machine, RemovalCause::Consolidated) {
-                reason
-            } else {
-                // This reason remains only if no replacement begins for the ready machines.
-                ready.push(machine);
-                KeepReason::AwaitsUnneededTime
-            };
-            proposals.push(Proposal::Wait { machine, reason, removal_wait: Some(removal_wait) });
-        }
-        ready
     }
 
     /// The cheapest new machines for `old`, if they save enough. The drains are not simulated yet. Without a
@@ -332,11 +336,10 @@ impl ReplacementSearch<'_, '_> {
     }
 
     /// Simulates the drains with kube-scheduler's default scoring, and then with the other scoring functions in
-    /// `score::DEVIATIONS`, since the real scheduler may choose other nodes. A replacement must work with each of them,
+    /// [`score::deviations`], since the real scheduler may choose other nodes. A replacement must work with each of them,
     /// because one that fails has still cost a launch.
     fn first_failure_with_any_scoring(&mut self, replacement: &Replacement) -> Option<DrainFailure> {
-        let deviations: &[ScoreFn] =
-            if self.sim.input.tuning.allows_for_deviations { &score::DEVIATIONS } else { &[] };
+        let deviations = score::deviations(self.sim.input.tuning);
         let scores = core::iter::once(score::default_scheduler as ScoreFn).chain(deviations.iter().copied());
         self.finder.first_failure(self.sim, self.candidates, replacement, scores)
     }

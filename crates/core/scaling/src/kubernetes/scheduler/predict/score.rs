@@ -3,6 +3,7 @@
 //! node.
 
 use crate::kubernetes::scheduler::cluster::{NodeIx, SimulatedCluster};
+use crate::kubernetes::tuning::Tuning;
 use ostler_model::SpecIx;
 use ostler_model::kube::HOSTNAME;
 
@@ -77,8 +78,13 @@ fn is_spread_over_hosts(cluster: &SimulatedCluster<'_>, spec: SpecIx) -> bool {
 
 /// Scoring functions with noise, to test whether a plan survives a scheduler that deviates from the model. The real
 /// scheduler also weighs zones and images, and breaks ties at random.
-pub(in crate::kubernetes) const DEVIATIONS: [ScoreFn; 4] =
-    [with_noise::<1>, with_noise::<2>, with_noise::<3>, with_noise::<4>];
+pub(in crate::kubernetes) const fn deviations(tuning: Tuning) -> &'static [ScoreFn] {
+    if tuning.allows_for_deviations {
+        &[with_noise::<1>, with_noise::<2>, with_noise::<3>, with_noise::<4>]
+    } else {
+        &[]
+    }
+}
 
 /// [`least_allocated`], plus or minus up to half a node. The noise is a hash of the requested and free amounts, so the
 /// same cluster always gives the same plan.
