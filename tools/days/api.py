@@ -9,6 +9,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlencode
 
 from outcome import Failure
 
@@ -59,12 +60,13 @@ class Api:
             items: list[Json] = json.load(connection.getresponse())["items"]
         return items
 
-    def watch(self, path: str) -> Iterator[Json]:
+    def watch(self, path: str, field_selector: str = "") -> Iterator[Json]:
         """Yields every change. A busy server ends watches, so each continues where the last one ended."""
         version = ""
         while True:
             connection = http.client.HTTPSConnection(ADDRESS, context=self.tls)
-            connection.request("GET", f"{path}?watch=1&resourceVersion={version}", headers=self.headers)
+            query = urlencode({"watch": 1, "resourceVersion": version, "fieldSelector": field_selector})
+            connection.request("GET", f"{path}?{query}", headers=self.headers)
             for line in connection.getresponse():
                 event = json.loads(line)
                 if event.get("type", "ERROR") == "ERROR":

@@ -77,18 +77,46 @@ def ostler(program: Path, lab: Lab, day: Day, settings: Settings) -> Autoscaler:
     return Autoscaler([program, "run", "-f", file], {}, has_kubelet=not settings.take_over)
 
 
-def karpenter(controllers: Path, lab: Lab, day: Day, settings: Settings) -> Autoscaler:
-    """Creates one NodePool with all machine types."""
+def install_karpenter(controllers: Path, lab: Lab) -> None:
+    """Creates Karpenter's CRDs, and a node class of its simulated cloud."""
     for file in sorted((controllers / "karpenter-crds").glob("*.yaml")):
         definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
         lab.api.send("POST", definitions, file.read_bytes(), "application/yaml")
+    lab.api.create(
+        "/apis/karpenter.kwok.sh/v1alpha1/kwoknodeclasses",
+        {"apiVersion": "karpenter.kwok.sh/v1alpha1", "kind": "KWOKNodeClass", "metadata": {"name": "default"}},
+    )
+
+
+def kwok_capacity(allocatable: Shape) -> Shape:
+    """Karpenter's simulated cloud reserves 100m and 10Mi of each node."""
+    return Shape(allocatable.millicpus + 100, allocatable.mib + 10, allocatable.gpus)
+
+
+def kwok_instance_type(name: str, capacity: dict[str, str], offerings: list[Json]) -> Json:
+    return {
+        "name": name,
+        "architecture": "amd64",
+        "operatingSystems": ["linux"],
+        "resources": capacity,
+        "offerings": offerings,
+    }
+
+
+def karpenter_environment(lab: Lab, instance_types: Path) -> dict[str, str]:
+    return {
+        "KUBECONFIG": str(lab.kubeconfig),
+        "INSTANCE_TYPES_FILE_PATH": str(instance_types),
+        "DISABLE_LEADER_ELECTION": "true",
+    }
+
+
+def karpenter(controllers: Path, lab: Lab, day: Day, settings: Settings) -> Autoscaler:
+    """Creates one NodePool with all machine types."""
+    install_karpenter(controllers, lab)
     on_demand = {"key": "karpenter.sh/capacity-type", "operator": "In", "values": ["on-demand"]}
     zones = [{"key": ZONE, "operator": "In", "values": [zone]} for zone in day.zones]
     named: Json = {"metadata": {"name": "default"}}
-    lab.api.create(
-        "/apis/karpenter.kwok.sh/v1alpha1/kwoknodeclasses",
-        named | {"apiVersion": "karpenter.kwok.sh/v1alpha1", "kind": "KWOKNodeClass"},
-    )
     pool = {
         "template": {"spec": {"requirements": [on_demand], "expireAfter": "Never", "nodeClassRef": NODE_CLASS}},
         "disruption": {
@@ -101,31 +129,18 @@ def karpenter(controllers: Path, lab: Lab, day: Day, settings: Settings) -> Auto
         "/apis/karpenter.sh/v1/nodepools", named | {"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "spec": pool}
     )
 
-    def capacity(allocatable: Shape) -> Shape:
-        """Karpenter's simulated cloud reserves 100m and 10Mi of each node."""
-        return Shape(allocatable.millicpus + 100, allocatable.mib + 10, allocatable.gpus)
-
     types = [
-        {
-            "name": name,
-            "architecture": "amd64",
-            "operatingSystems": ["linux"],
-            "resources": capacity(machine.allocatable).quantities() | MAX_PODS,
-            "offerings": [
-                {"Price": machine.price, "Available": True, "Requirements": [on_demand, zone]} for zone in zones
-            ],
-        }
+        kwok_instance_type(
+            name,
+            kwok_capacity(machine.allocatable).quantities() | MAX_PODS,
+            [{"Price": machine.price, "Available": True, "Requirements": [on_demand, zone]} for zone in zones],
+        )
         for name, machine in day.machines.items()
     ]
     file = lab.directory / "instance-types.json"
     file.write_text(json.dumps(types, indent=1))
-    environment = {
-        "KUBECONFIG": str(lab.kubeconfig),
-        "INSTANCE_TYPES_FILE_PATH": str(file),
-        "DISABLE_LEADER_ELECTION": "true",
-        "BATCH_IDLE_DURATION": BATCH_IDLE,
-        "BATCH_MAX_DURATION": BATCH_MAX,
-    }
+    environment = karpenter_environment(lab, file)
+    environment |= {"BATCH_IDLE_DURATION": BATCH_IDLE, "BATCH_MAX_DURATION": BATCH_MAX}
     if settings.feature_gates:
         environment["FEATURE_GATES"] = settings.feature_gates
     return Autoscaler([controllers / "karpenter"], environment, has_kubelet=False)

@@ -15,7 +15,7 @@ from outcome import Failure
 
 
 class Lab:
-    def __init__(self, program: Path, directory: Path) -> None:
+    def __init__(self, program: Path, directory: Path, with_controllers: bool = True) -> None:
         self.program = program
         self.directory = directory
         self.kubeconfig = directory / "kubeconfig"
@@ -25,7 +25,8 @@ class Lab:
         self._serve("etcd", f"--data-dir={directory / 'etcd'}", "--unsafe-no-fsync", "--log-level=warn")
         self._start_api_server(token)
         self._start_scheduler()
-        self._start_controllers()
+        if with_controllers:
+            self.start_controllers()
         self.api = Api(certificate, token)
 
     def start(self, name: str, command: Sequence[str | Path], environment: dict[str, str]) -> None:
@@ -103,7 +104,7 @@ class Lab:
         file.write_text(json.dumps(config))
         self._serve("kube-scheduler", f"--config={file}", "--secure-port=0")
 
-    def _start_controllers(self) -> None:
+    def start_controllers(self) -> None:
         self._serve(
             "kube-controller-manager",
             f"--kubeconfig={self.kubeconfig}",

@@ -29,6 +29,10 @@ def built(tool: str) -> Path:
     return place
 
 
+def control_plane() -> Path:
+    return Path(os.environ.get("KUBE_LAB") or built("kube-lab")).resolve()
+
+
 def isolated(*command: str) -> list[str]:
     user = [] if os.geteuid() == 0 else ["--map-current-user", "--keep-caps"]
     return [
@@ -39,7 +43,7 @@ def isolated(*command: str) -> list[str]:
 
 
 def side_by_side(day: Day, settings: Settings, ostler: Path, directory: Path) -> dict[str, Outcome]:
-    kube_lab = Path(os.environ.get("KUBE_LAB") or built("kube-lab")).resolve()
+    kube_lab = control_plane()
     built("controllers")
     runs: dict[str, subprocess.Popen[bytes]] = {}
     try:
