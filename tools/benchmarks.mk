@@ -78,10 +78,25 @@ bench-kubernetes-idle: ## CPU time and memory of Ostler with 10,000 idle nodes a
 	$(bench-build) --bin ostler --example kubernetes_idle
 	$(BENCH)/examples/kubernetes_idle $(BENCH)/ostler $(if $(SMALLEST),10:100 6,$(or $(SIZE),10000:100000))
 
-bench-offerings: kube-lab ## Time to plan and memory with every EC2 type, for 1,000 pending pods (SEARCH=DURATION sets cost.search)
-	$(call step,building ostler and the benchmark)
-	$(bench-build) --bin ostler --example offerings
-	$(BENCH)/examples/offerings $(BENCH)/ostler $(if $(SMALLEST),1,50) $(SEARCH)
+NODE_POOLS = PYTHONPATH=tools/days $(SANDBOX) $(CHECKED_PYTHON) -m node_pools
+# The last of two equal options counts, so these also override the smallest size.
+NODE_POOLS_OPTIONS = $(NODES:%=--nodes %) $(POOLS:%=--pools %) $(PROBES:%=--probes %) $(SEED:%=--seed %) $(if $(KEEP),--keep)
+
+bench-node-pools: ## Memory, CPU time, delay and API traffic with 300 nodes in 20 followed NodePools (NODES=N, POOLS=N, OSTLER=PATH, BASELINE=PATH)
+ifndef OSTLER
+	$(call step,building ostler)
+	$(bench-build) --bin ostler
+endif
+	@$(NODE_POOLS).on_mock $(or $(OSTLER),$(BENCH)/ostler) $(if $(SMALLEST),--nodes 10 --pools 3 --probes 1 --seconds 2) \
+		$(NODE_POOLS_OPTIONS) $(BASELINE:%=--baseline %) $(DURATION:%=--seconds %)
+
+bench-pending-pod: controllers ## Time a pending pod under the real Karpenter and under Ostler, with 200 nodes in 20 NodePools (NODES=N, POOLS=N, OSTLER=PATH)
+ifndef OSTLER
+	$(call step,building ostler)
+	$(bench-build) --bin ostler
+endif
+	@$(NODE_POOLS).beside_karpenter $(or $(OSTLER),$(BENCH)/ostler) $(if $(SMALLEST),--nodes 4 --pools 3 --probes 1 --settle 0) \
+		$(NODE_POOLS_OPTIONS)
 
 bench-week: ## Size of a recorded week of 100 nodes and 3,000 pods, and the time and memory to simulate it (HOURS=N)
 	$(call step,building ostler and the benchmark)
@@ -156,6 +171,6 @@ bench-evictions: kube-lab ## Time the search for an eviction, with 1,000 nodes a
 	OSTLER_BIN=$(BENCH)/ostler $(BENCH)/examples/evictions $(if $(SMALLEST),3 100)
 
 .PHONY: fuzz-ray oracle-kube oracle-karpenter oracle-karpenter-live bench-karpenter bench-day bench-ray \
-	bench-kubernetes bench-kubernetes-load bench-kubernetes-idle bench-offerings bench-week bench-kuberay \
-	bench-page bench-latency bench-libraries bench-prediction bench-aws bench-handover bench-queries bench-idle \
+	bench-kubernetes bench-kubernetes-load bench-kubernetes-idle bench-node-pools bench-pending-pod bench-week \
+	bench-kuberay bench-page bench-latency bench-libraries bench-prediction bench-aws bench-handover bench-queries bench-idle \
 	bench-plan bench-polars bench-store bench-evictions bench-consolidation
