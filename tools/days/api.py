@@ -62,7 +62,8 @@ class Api:
 
     def watch(self, path: str, field_selector: str = "") -> Iterator[Json]:
         """Yields every change. A busy server ends watches, so each continues where the last one ended."""
-        version = ""
+        # Start from the server's cache. With an older etcd, waiting for the newest version can time out.
+        version = "0"
         while True:
             connection = http.client.HTTPSConnection(ADDRESS, context=self.tls)
             query = urlencode({"watch": 1, "resourceVersion": version, "fieldSelector": field_selector})

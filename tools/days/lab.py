@@ -31,7 +31,7 @@ class Lab:
 
     def start(self, name: str, command: Sequence[str | Path], environment: dict[str, str]) -> None:
         """Starts a program that must run until the end."""
-        with (self.directory / f"{name}.log").open("w") as log:
+        with (self.directory / f"{name}.log").open("a") as log:
             self.processes[name] = subprocess.Popen(
                 command, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
             )
@@ -41,6 +41,12 @@ class Lab:
         process.terminate()
         if process.wait(PATIENCE_S):
             raise Failure(f"{name} exited with {process.returncode}; see {self.directory / name}.log")
+
+    def kill(self, name: str) -> None:
+        """Ends a program that has no orderly shutdown, such as Karpenter."""
+        process = self.processes.pop(name)
+        process.kill()
+        process.wait()
 
     def check(self) -> None:
         for name, process in self.processes.items():

@@ -66,7 +66,7 @@ class Contest:
 
     def restart_karpenter(self, window: str) -> None:
         """A new process does not carry the peak memory of earlier work."""
-        self.lab.stop(KARPENTER)
+        self.lab.kill(KARPENTER)
         self.cluster.start_karpenter(window)
 
     def start_ostler(self, window: str) -> None:
