@@ -24,7 +24,9 @@ MEMORY_MAX = 8 * 2**30
 # The pause before each probe. It is longer than Ostler's `batch.idle`, so the plan for the last node has begun.
 PROBE_PAUSE_S = 2
 EDITED_NODE_LIMIT = 4999
-PRICE_RISE = 1.2
+PRICE_RISE = 1.5
+# A resource with fewer bytes a minute counts only in the total.
+LISTED_BYTES_MIN = 1000
 
 
 class Reading(NamedTuple):
@@ -153,7 +155,9 @@ class Run:
         self.record("  NodeClaims and the store (ConfigMaps)", claims_and_store / 1e6 / minutes)
 
         # These two resources get a row even if they have had no traffic.
-        for name in sorted({*both, NODE_CLAIMS.plural, CONFIG_MAPS.plural}):
+        listed = {NODE_CLAIMS.plural, CONFIG_MAPS.plural}
+        listed |= {name for name, count in both.items() if count / minutes >= LISTED_BYTES_MIN}
+        for name in sorted(listed):
             self.record(f"  {name} read", traffic.read[name] / 1e6 / minutes)
             if traffic.written[name]:
                 self.record(f"  {name} written", traffic.written[name] / 1e6 / minutes)
