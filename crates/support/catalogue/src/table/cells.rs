@@ -1,6 +1,7 @@
-//! Parses the prices and resource amounts in the cells of a price table. It accepts currencies, units and decimal
-//! commas as spreadsheets write them, and rejects values that are ambiguous.
+//! Parses the prices and resource amounts in the cells of a price table. It accepts currencies and units as
+//! spreadsheets write them, and rejects values that are ambiguous.
 
+use super::numbers::NumberReader;
 use crate::machine::MIB;
 use crate::prices::{PRICE_MAX, price_from_amount};
 use ostler_model::Price;
@@ -45,34 +46,9 @@ pub(super) fn is_blank(text: &str) -> bool {
     ["", "-", "n/a", "na", "unavailable"].contains(&&*text.to_ascii_lowercase())
 }
 
-/// Parses a non-negative number with a decimal point or a decimal comma, and returns `None` if the text is not one.
-///
-/// Fails for a text such as `1,234`, where the comma may also separate thousands. In tables whose cell `separator` is a
-/// semicolon, a lone comma is always a decimal comma.
-fn parse_number(text: &str, separator: u8) -> Result<Option<f64>, String> {
-    // If both signs occur, the last one is the decimal sign.
-    let plain = match (text.rfind(','), text.rfind('.')) {
-        (Some(comma), Some(point)) if comma < point => text.replace(',', ""),
-        (Some(_), Some(_)) => text.replace('.', "").replace(',', "."),
-        (Some(comma), None) => {
-            let decimal = text.replace(',', ".");
-            let whole = text.replace(',', "");
-            // A comma may separate thousands if three digits follow it and at most three precede it, as in `1,234`.
-            let may_be_thousands = text.len() - comma == 4 && comma <= 3 && !text.starts_with('0');
-            if may_be_thousands && separator != b';' && whole.parse::<u64>().is_ok() {
-                return Err(format!("is `{text}`, which may mean {decimal} or {whole}; write one of them"));
-            }
-            decimal
-        }
-        (None, _) => text.to_owned(),
-    };
-    Ok(plain.parse().ok().filter(|number: &f64| number.is_finite() && *number >= 0.0))
-}
-
 /// Parses an hourly price such as `0.192` or `$0.192/hr`.
-pub(super) fn parse_price(text: &str, separator: u8) -> Result<Price, String> {
-    let amount =
-        parse_number(&without_unit(text), separator).map_err(|reason| format!("the price {reason}"))?;
+pub(super) fn parse_price(text: &str, numbers: &mut NumberReader) -> Result<Price, String> {
+    let amount = numbers.parse(&without_unit(text)).map_err(|reason| format!("the price {reason}"))?;
     let price = amount.filter(|amount| *amount < PRICE_MAX).map(price_from_amount);
     price.ok_or_else(|| format!("the price is `{text}`, which is not a number such as `0.192`"))
 }
@@ -96,14 +72,14 @@ pub(super) fn parse_amount(
     resource: &str,
     text: &str,
     column_unit: &str,
-    separator: u8,
+    numbers: &mut NumberReader,
 ) -> Result<f64, String> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit = if digits.len() < text.len() { &text[digits.len()..] } else { column_unit };
     let digits = digits.trim();
 
     let factor = suffix_factor(&to_quantity_suffix(resource, unit)).map(|nanos| nanos as f64 / NANO as f64);
-    let number = parse_number(digits, separator).map_err(|reason| format!("{resource} {reason}"))?;
+    let number = numbers.parse(digits).map_err(|reason| format!("{resource} {reason}"))?;
     let amount = number.zip(factor).map(|(number, factor)| number * factor);
 
     let is_bytes = matches!(resource, "memory" | "ephemeral-storage");

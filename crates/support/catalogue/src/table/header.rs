@@ -2,6 +2,7 @@
 //! and price comparison sites, so titles are matched in lower case and without spaces or punctuation.
 
 use super::cells;
+use super::numbers::NumberReader;
 use super::row::{Row, is_resource};
 use crate::prices::CapacityType;
 
@@ -134,11 +135,11 @@ impl Header {
     }
 
     /// Parses the cells of one line into one [`Row`] for each price that it has. Unrecognized columns are ignored.
-    pub(super) fn parse_line(&self, line: &[String], separator: u8) -> Result<Vec<Row>, String> {
+    pub(super) fn parse_line(&self, line: &[String], numbers: &mut NumberReader) -> Result<Vec<Row>, String> {
         // With whitespace as the separator, a line with a different number of cells cannot be matched to the columns.
         // Parse it as in a table without a header.
-        if separator == b' ' && line.len() != self.titles.len() {
-            return Row::parse_positional(line, separator).map(|row| vec![row]);
+        if numbers.separator == b' ' && line.len() != self.titles.len() {
+            return Row::parse_positional(line, numbers).map(|row| vec![row]);
         }
 
         // Only units and `KEY=VALUE` pairs may follow the last column.
@@ -150,12 +151,12 @@ impl Header {
         }
 
         let Some(name) = cell_at(line, self.name) else { return Ok(Vec::new()) };
-        let template = self.parse_attributes(name, line, separator)?;
+        let template = self.parse_attributes(name, line, numbers)?;
 
         let mut rows = Vec::new();
         for column in &self.prices {
             let Some(text) = cell_at(line, column.index) else { continue };
-            let mut row = Row { price: cells::parse_price(text, separator)?, ..template.clone() };
+            let mut row = Row { price: cells::parse_price(text, numbers)?, ..template.clone() };
             row.market.capacity = column.capacity.or(row.market.capacity);
             rows.push(row);
         }
@@ -163,7 +164,12 @@ impl Header {
     }
 
     /// Parses everything in a line except its prices.
-    fn parse_attributes(&self, name: &str, line: &[String], separator: u8) -> Result<Row, String> {
+    fn parse_attributes(
+        &self,
+        name: &str,
+        line: &[String],
+        numbers: &mut NumberReader,
+    ) -> Result<Row, String> {
         let cell = |index| cell_at(line, index);
         let mut row = Row::new(name)?;
 
@@ -173,7 +179,7 @@ impl Header {
         {
             // The cell of a burstable type may read `2 vCPUs for a 4h 48m burst`.
             let cpu = cpu.split(" vCPU").next().unwrap_or(cpu);
-            row.set_size(cpu, memory, column.unit, separator)?;
+            row.set_size(cpu, memory, column.unit, numbers)?;
         }
         if let Some(zone) = self.zone.and_then(cell) {
             row.set_zone(zone)?;
@@ -187,11 +193,11 @@ impl Header {
             if is_resource(title)
                 && let Some(value) = cell(index)
             {
-                row.set_attribute(title, value, separator)?;
+                row.set_attribute(title, value, numbers)?;
             }
         }
         for (key, value) in line.iter().filter_map(|cell| cell.split_once('=')) {
-            row.set_attribute(key, value, separator)?;
+            row.set_attribute(key, value, numbers)?;
         }
         Ok(row)
     }

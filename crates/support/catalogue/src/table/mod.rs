@@ -5,12 +5,14 @@
 
 mod cells;
 mod header;
+mod numbers;
 mod row;
 
 pub use cells::currency;
 
 use crate::prices::{Market, Prices, Quote};
 use header::Header;
+use numbers::NumberReader;
 use row::Row;
 use std::collections::BTreeMap;
 
@@ -162,10 +164,13 @@ struct TableBuilder {
 impl TableBuilder {
     /// Adds the lines below a header.
     fn add_with_header(&mut self, header: &Header, lines: &[Line<'_>], separator: u8) -> Result<(), String> {
+        let mut numbers = NumberReader::new(separator);
         for &(number, line) in lines {
+            numbers.line = number;
             let cells = split(line, separator);
-            let rows =
-                header.parse_line(&cells, separator).map_err(|reason| format!("line {number}: {reason}"))?;
+            let rows = header
+                .parse_line(&cells, &mut numbers)
+                .map_err(|reason| format!("line {number}: {reason}"))?;
             if rows.is_empty() {
                 self.warn(format!("line {number} has no price, and is skipped"));
             }
@@ -173,6 +178,7 @@ impl TableBuilder {
                 self.add(number, row);
             }
         }
+        self.warn_of_numbers(&numbers);
         Ok(())
     }
 
@@ -180,9 +186,11 @@ impl TableBuilder {
     fn add_without_header(&mut self, lines: &[Line<'_>]) -> Result<(), String> {
         let separator = detect_separator(lines);
         let mut last_caption_error = None;
+        let mut numbers = NumberReader::new(separator);
         for &(number, line) in lines {
+            numbers.line = number;
             let cells = split(line, separator);
-            match Row::parse_positional(&cells, separator) {
+            match Row::parse_positional(&cells, &mut numbers) {
                 Ok(row) => {
                     if let Some(warning) = row.zone_warning() {
                         self.warn(format!("line {number}: {warning}"));
@@ -200,6 +208,7 @@ impl TableBuilder {
                 Err(reason) => return Err(format!("line {number}: {reason}")),
             }
         }
+        self.warn_of_numbers(&numbers);
 
         // If no line was a valid row, report why the last one was not.
         match last_caption_error {
@@ -224,6 +233,12 @@ impl TableBuilder {
             self.warn(format!(
                 "{name} costs {other} in line {line} and {price} in line {number}; the last one counts"
             ));
+        }
+    }
+
+    fn warn_of_numbers(&mut self, numbers: &NumberReader) {
+        for warning in numbers.warnings() {
+            self.warn(warning);
         }
     }
 

@@ -1,6 +1,7 @@
 //! A single row of the user's price table, and the parser for rows whose cells are identified by their position.
 
 use super::cells;
+use super::numbers::NumberReader;
 use crate::machine::MachineType;
 use crate::prices::{CapacityType, Market};
 use crate::region;
@@ -38,7 +39,7 @@ impl Row {
     }
 
     /// Parses the cells of a row without the help of a header. [`ROW_SYNTAX`] describes the syntax.
-    pub(super) fn parse_positional(line: &[String], separator: u8) -> Result<Self, String> {
+    pub(super) fn parse_positional(line: &[String], numbers: &mut NumberReader) -> Result<Self, String> {
         let (pairs, words): (Vec<&str>, Vec<&str>) = line
             .iter()
             .map(String::as_str)
@@ -50,7 +51,7 @@ impl Row {
         let (mut row, price, rest) = match words[..] {
             [name, cpu, memory, price, ref rest @ ..] if is_number(memory) => {
                 let mut row = Self::new(name)?;
-                row.set_size(cpu, memory, "", separator)?;
+                row.set_size(cpu, memory, "", numbers)?;
                 (row, price, rest)
             }
             [name, price, ref rest @ ..] if !rest.iter().copied().any(is_number) => {
@@ -58,7 +59,7 @@ impl Row {
             }
             _ => return Err(format!("expected {ROW_SYNTAX}")),
         };
-        row.price = cells::parse_price(price, separator)?;
+        row.price = cells::parse_price(price, numbers)?;
 
         // One zone and one capacity type may follow, in either order.
         for word in rest {
@@ -74,7 +75,7 @@ impl Row {
         }
 
         for (key, value) in pairs.iter().filter_map(|pair| pair.split_once('=')) {
-            row.set_attribute(key, value, separator)?;
+            row.set_attribute(key, value, numbers)?;
         }
         Ok(row)
     }
@@ -85,11 +86,11 @@ impl Row {
         cpu: &str,
         memory: &str,
         memory_unit: &str,
-        separator: u8,
+        numbers: &mut NumberReader,
     ) -> Result<(), String> {
-        let cpus = cells::parse_amount("cpu", cpu, "", separator)?.min(CPUS_MAX);
+        let cpus = cells::parse_amount("cpu", cpu, "", numbers)?.min(CPUS_MAX);
         self.machine.millicpus = (cpus * 1000.0).round() as u64;
-        self.machine.memory = cells::parse_amount("memory", memory, memory_unit, separator)?.round() as u64;
+        self.machine.memory = cells::parse_amount("memory", memory, memory_unit, numbers)?.round() as u64;
         Ok(())
     }
 
@@ -111,9 +112,14 @@ impl Row {
     }
 
     /// Adds a resource if `key` names one, and a label otherwise.
-    pub(super) fn set_attribute(&mut self, key: &str, value: &str, separator: u8) -> Result<(), String> {
+    pub(super) fn set_attribute(
+        &mut self,
+        key: &str,
+        value: &str,
+        numbers: &mut NumberReader,
+    ) -> Result<(), String> {
         if is_resource(key) {
-            let amount = cells::parse_amount(key, value, "", separator)?.round();
+            let amount = cells::parse_amount(key, value, "", numbers)?.round();
             self.machine.resources.0.insert(key.into(), Quantity::units(amount as i64));
         } else {
             self.machine.labels.insert(key.into(), value.into());

@@ -58,6 +58,28 @@ fn what_is_doubtful_gets_a_warning() {
 }
 
 #[test]
+fn a_number_that_may_have_a_thousands_separator_gets_a_warning() {
+    for (table, number) in [
+        ("type;cpu;memory MiB;price\nbig;2;2.048;0,125", "`2.048`"),
+        ("type;cpu;memory MiB;price\nbig;2;2.048;1", "`2.048`"),
+        ("type;cpu;memory MiB;price\nbig;2;2,048;0.125", "`2,048`"),
+        ("small 0,5\nbig 2 2.048Mi 1", "`2.048`"),
+        ("small;0,5\nbig;1.250 ¥", "`1.250`"),
+        ("small 1 1Gi 0,5\nbig 1.024 16Gi 9", "`1.024`"),
+        ("small 0,5\nbig 9 ephemeral-storage=1.900Gi", "`1.900`"),
+    ] {
+        let warnings = &with_table(table).own.warnings;
+        let expected = format!("line 2: {number} is read as a decimal fraction, but may mean");
+        assert!(matches!(&warnings[..], [only] if only.starts_with(&expected)), "{table}: {warnings:?}");
+    }
+    for table in
+        ["small 0.5\nbig 2.048", "small;0.5\nbig;2.048", "small;0,5\nbig;2,048", "small;0,5\nbig;1.250,5"]
+    {
+        assert_eq!(with_table(table).own.warnings, [""; 0], "{table}");
+    }
+}
+
+#[test]
 fn what_cannot_be_read_is_refused_with_its_line() {
     for (table, why) in [
         ("# sizes\nbig many 1Gi 1", "line 2: cpu is `many`"),
