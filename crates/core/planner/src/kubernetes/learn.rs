@@ -24,7 +24,7 @@ use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::{
     CONVERTED_FROM, Cluster, HOSTNAME, KubeNode, KubePolicy, NODE_POOL, Taint, ZONE, ZoneLabels,
 };
-use ostler_model::{Labels, NodeId, Offering, OfferingId, Quantity, Resources};
+use ostler_model::{Labels, NodeId, Offering, OfferingId, PoolName, Quantity, Resources};
 
 /// The ready, healthy nodes of one offering that were launched with its current configuration.
 struct ReadyNodes<'a> {
@@ -293,17 +293,41 @@ fn mark_vacant_offerings(draft: &mut Draft<'_>) {
     }
 }
 
-/// Warns of each offering whose nodes have undeclared taints, or are missing declared labels.
+/// How the nodes of one pool differ from its configuration.
+#[derive(Default)]
+struct PoolDifferences<'o> {
+    /// The offerings whose nodes differ.
+    offerings: Vec<&'o OfferingId>,
+    undeclared_taints: BTreeSet<String>,
+    missing_labels: BTreeSet<String>,
+}
+
+/// Warns once of each pool whose nodes have undeclared taints, or are missing declared labels.
 fn warn_of_differences(draft: &mut Draft<'_>) {
     let snapshot = draft.snapshot;
+    let mut by_pool: BTreeMap<&PoolName, PoolDifferences<'_>> = BTreeMap::new();
     for offering in &snapshot.offerings {
         let Some(learned) = draft.memory.kube.learned.get(&offering.id) else { continue };
-        let taints: Vec<String> = learned.taints.iter().map(ToString::to_string).collect();
         let missing_declared = learned.missing_labels.iter().filter(|key| offering.labels.contains_key(*key));
         let labels: Vec<String> = missing_declared.map(ToString::to_string).collect();
-        if !taints.is_empty() || !labels.is_empty() {
-            draft.warn(Subject::Pool((&offering.id).into()), Reason::NodesDiffer { taints, labels });
+        if learned.taints.is_empty() && labels.is_empty() {
+            continue;
         }
+        let differences = by_pool.entry(&offering.pool.name).or_default();
+        differences.offerings.push(&offering.id);
+        differences.undeclared_taints.extend(learned.taints.iter().map(ToString::to_string));
+        differences.missing_labels.extend(labels);
+    }
+
+    for (pool, differences) in by_pool {
+        // If only one offering differs, the cause may be its instance type or zone, so name the offering.
+        let subject = match differences.offerings[..] {
+            [only] => only.into(),
+            _ => pool.into(),
+        };
+        let taints = Vec::from_iter(differences.undeclared_taints);
+        let labels = Vec::from_iter(differences.missing_labels);
+        draft.warn(Subject::Pool(subject), Reason::NodesDiffer { taints, labels });
     }
 }
 

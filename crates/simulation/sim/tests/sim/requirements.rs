@@ -1,5 +1,6 @@
 //! Pools with `requirements`, at prices that change.
 
+use ostler_planner::{Reason, Subject};
 use ostler_sim::{Score, Simulation, load_scenario};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -164,4 +165,29 @@ timeline:
 
     let why = format!("{:?}", report.unplaced[0].why[0]);
     assert!(why.contains("instance-family") && why.contains("m7ii"), "{why}");
+}
+
+#[test]
+fn nodes_that_differ_in_several_offerings_are_one_problem_of_their_pool() {
+    let text = format!(
+        "
+end: 10min
+providers: {{cloud: {{}}}}
+machines: {{p/m6i.xlarge-spot: 1, p/m7i.xlarge-spot: 1}}
+workloads:
+  w:
+    kind: kubernetes
+    scale_down: {{enabled: false}}
+    pools: {{p: {{provider: cloud, max: 9, requirements: [{SPOT}, {XLARGE}], template: {{taints: ['odd:NoSchedule']}}}}}}
+timeline: []
+"
+    );
+    let scenario =
+        load_scenario(&text, Path::new("day.yaml")).unwrap_or_else(|problems| panic!("{problems}"));
+    let mut simulation = Simulation::new(scenario);
+    simulation.run().unwrap_or_else(|broken| panic!("{broken}"));
+
+    let report = &simulation.plans["w"].report;
+    let problems = report.warnings.iter().filter(|note| matches!(note.reason, Reason::NodesDiffer { .. }));
+    assert_eq!(Vec::from_iter(problems.map(|note| &note.subject)), [&Subject::Pool("p".into())]);
 }
