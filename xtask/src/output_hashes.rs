@@ -133,8 +133,8 @@ fn launch_hashes(text: &str) -> String {
 
     let mut lines = String::new();
     for workload in configurations.iter().flat_map(|loaded| &loaded.configuration.workloads) {
-        for config in &workload.offerings {
-            lines += &format!("{} {} {}\n", workload.id, config.offering.id, config.offering.launch_hash);
+        for offering in workload.all_offerings() {
+            lines += &format!("{} {} {}\n", workload.id, offering.id, offering.launch_hash);
         }
     }
     lines

@@ -70,16 +70,20 @@ struct PricedOffering<'c> {
 pub(crate) fn offerings(args: &OfferingsArgs, out: &mut Output) -> Result<Exit, CliError> {
     let config = load_configuration(args)?;
 
-    let mut offerings = Vec::new();
+    // Only the offerings of pools with `requirements` have a catalogue entry.
+    let mut listed = Vec::new();
     for workload in &config.workloads {
-        for configured in &workload.offerings {
-            // Only the offerings of pools with `requirements` have a catalogue entry.
-            let offering = &configured.offering;
-            let Some(priced_type) = workload.expansion.offerings.get(&offering.id) else { continue };
-            if args.pool.as_deref().is_none_or(|name| offering.pool.name.as_str() == name) {
-                offerings.push(PricedOffering { offering, priced_type });
+        for representative in workload.offerings.iter().map(|configured| &configured.offering) {
+            let Some(pool) = workload.expansion.pool_of(representative) else { continue };
+            if args.pool.as_deref().is_none_or(|name| representative.pool.name.as_str() == name) {
+                listed.extend(pool.offerings().into_iter().map(|offering| (workload, offering)));
             }
         }
+    }
+    let mut offerings = Vec::new();
+    for (workload, offering) in &listed {
+        let Some(priced_type) = workload.expansion.priced_type(&offering.id) else { continue };
+        offerings.push(PricedOffering { offering, priced_type });
     }
 
     match args.format.format {

@@ -170,9 +170,9 @@ impl Converted {
 
         // Expand each pool's `requirements` to offerings, for the labels that pods select and the zones of the nodes.
         workload.expansion.selected = workload.expansion.selected_by(specs, &DeviceClasses::default());
-        let WorkloadConfig { policy, offerings, .. } = expand_in_zones(&workload, label_values(nodes, ZONE));
+        let workload = expand_in_zones(&workload, label_values(nodes, ZONE));
 
-        let mut offerings = Vec::from_iter(offerings.into_iter().map(|configured| configured.offering));
+        let mut offerings = Vec::from_iter(workload.all_offerings());
         if !are_types_known(&offerings, &node_pools_in_use) {
             offerings.clear();
         }
@@ -181,7 +181,7 @@ impl Converted {
                 offering.price = Price::ZERO;
             }
         }
-        Ok(Some(Self { from: conversion.from, policy, offerings }))
+        Ok(Some(Self { from: conversion.from, policy: workload.policy, offerings }))
     }
 }
 

@@ -210,7 +210,7 @@ impl Settings {
         };
         Ok(Self {
             pricing: Pricing::for_workload(user_prices.cloned(), &workload),
-            offerings: workload.offerings.iter().map(|configured| configured.offering.clone()).collect(),
+            offerings: workload.all_offerings().collect(),
             policy: workload.policy,
             converted_from: None,
         })

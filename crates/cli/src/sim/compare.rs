@@ -106,7 +106,7 @@ fn with_settings<'h>(case: &ReplayCase<'h>, other: &Configuration, is_only_recor
         return case.clone();
     };
 
-    let offerings: Vec<_> = workload.offerings.iter().map(|configured| configured.offering.clone()).collect();
+    let offerings: Vec<_> = workload.all_offerings().collect();
     case.with_configuration(&workload.policy, &offerings, PriceList::NONE)
 }
 
@@ -172,7 +172,7 @@ fn apply_configuration(scenario: &mut Scenario, other: &Configuration) {
         let Some(new) = other.workloads.iter().find(|new| ignores_names || new.id == workload.id) else {
             continue;
         };
-        let mut offerings = new.offerings.clone();
+        let mut offerings = new.clone().with_all_offerings().offerings;
         for configured in &mut offerings {
             let offering = &mut configured.offering;
             offering.pool_mut().workload = workload.id.clone();

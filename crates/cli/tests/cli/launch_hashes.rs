@@ -56,8 +56,7 @@ fn converted_manifests_keep_their_launch_hashes() {
 fn assert_released_hashes(name: &str, loaded: &Loaded) {
     let mut current = BTreeSet::new();
     for workload in &loaded.configuration.workloads {
-        for config in &workload.offerings {
-            let offering = &config.offering;
+        for offering in workload.all_offerings() {
             current.insert(format!("{} {} {:?}", workload.id, offering.id, offering.launch_hash));
         }
     }

@@ -131,9 +131,9 @@ impl Recorder {
         let kind = Kind::from_policy(&config.policy);
         let shadow = Snapshot {
             now: START,
+            offerings: config.all_offerings().collect(),
             workload: config.id,
             policy: config.policy,
-            offerings: config.offerings.into_iter().map(|pool| pool.offering).collect(),
             state: None,
             listings: Default::default(),
             reports: Vec::new(),

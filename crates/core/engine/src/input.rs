@@ -11,7 +11,7 @@ use ostler_model::{
     CloudInstance, EffectReport, Observed, Offering, Policy, ProviderId, ScaleRequest, Timestamp, WorkloadId,
     WorkloadState,
 };
-use ostler_planner::{Action, Memory, Plan, SearchResult};
+use ostler_planner::{Action, Memory, OfferingSources, Plan, SearchResult, Shortlist, Snapshot};
 
 /// An event that the caller passes to [`Engine::handle`](crate::Engine::handle).
 #[allow(clippy::large_enum_variant, reason = "inputs are handled one at a time, and moved only once")]
@@ -102,6 +102,18 @@ pub struct WorkloadSetup {
     pub workload: WorkloadId,
     /// The scaling settings, such as limits and timeouts.
     pub policy: Policy,
-    /// The kinds of machine that the pools can launch, in the order of the configuration.
+    /// The kinds of machine that the pools can launch, in the order of the configuration. A pool in `sources` has only
+    /// one here, which represents it.
     pub offerings: Vec<Offering>,
+    /// Builds the offerings of the pools with `requirements`. Empty if `offerings` has them all.
+    pub sources: OfferingSources,
+}
+
+impl WorkloadSetup {
+    /// The offerings with which the engine would plan this snapshot, whose own offerings are not read.
+    pub fn shortlist(&self, snapshot: &Snapshot) -> Vec<Offering> {
+        let mut shortlist = Shortlist::default();
+        shortlist.configure(self.offerings.clone(), self.sources.clone());
+        shortlist.update(snapshot).unwrap_or_else(|| self.offerings.clone())
+    }
 }

@@ -49,10 +49,8 @@ pub(crate) struct WorkloadSession {
     /// The configuration. Its offerings are limited by the maximums that operators have lowered (caps), and narrowed to
     /// a shortlist of those that could be the best choice for the current demand.
     pub(crate) setup: WorkloadSetup,
-    /// All offerings as they are configured.
-    pub(crate) configured_offerings: Vec<Offering>,
-    /// The demand for which the offerings in `setup` were last narrowed.
-    shortlist: Shortlist,
+    /// The configured offerings, and the demand for which those in `setup` were last narrowed.
+    pub(crate) shortlist: Shortlist,
     /// For each spot launch that has no machine yet, the other offerings that the provider may launch instead.
     spot_alternatives: SpotAlternatives,
 
@@ -129,10 +127,11 @@ pub(crate) enum Stage {
 impl WorkloadSession {
     /// Creates a session that waits for its records to be loaded.
     pub(crate) fn new(setup: WorkloadSetup) -> Self {
+        let mut shortlist = Shortlist::default();
+        shortlist.configure(setup.offerings.clone(), setup.sources.clone());
         Self {
-            configured_offerings: setup.offerings.clone(),
             setup,
-            shortlist: Shortlist::default(),
+            shortlist,
             spot_alternatives: SpotAlternatives::default(),
             version: 0,
             records: BTreeMap::new(),
@@ -160,7 +159,7 @@ impl WorkloadSession {
 
     /// Replaces the workload's configuration after a reload.
     pub(crate) fn configure(&mut self, setup: WorkloadSetup) {
-        self.configured_offerings.clone_from(&setup.offerings);
+        self.shortlist.configure(setup.offerings.clone(), setup.sources.clone());
         self.setup = setup;
         self.reset_offerings();
     }
@@ -212,9 +211,8 @@ impl WorkloadSession {
 
     /// Rebuilds the offerings from the configuration and the operators' caps. The next snapshot narrows them again.
     fn reset_offerings(&mut self) {
-        self.shortlist = Shortlist::default();
         self.setup.offerings =
-            self.configured_offerings.iter().map(|offering| self.memory.overrides.capped(offering)).collect();
+            self.shortlist.reset().iter().map(|offering| self.memory.overrides.capped(offering)).collect();
     }
 
     /// Corrects the timestamps in the records and the planner's state for clock jumps.
@@ -297,7 +295,7 @@ impl WorkloadSession {
 
     /// The providers of the workload's offerings, possibly with duplicates.
     pub(crate) fn providers(&self) -> impl Iterator<Item = &ProviderId> {
-        self.setup.offerings.iter().map(|offering| &offering.pool.provider)
+        self.shortlist.configured().iter().map(|offering| &offering.pool.provider)
     }
 
     /// Whether the workload and each of its providers have been polled at least once, successfully or not.
@@ -513,11 +511,14 @@ impl WorkloadSession {
         instance: &InstanceId,
     ) -> Vec<Offering> {
         let requested = self.records.get(instance).map(Instance::offering);
-        let is_spot =
-            self.setup.offerings.iter().any(|offering| Some(&offering.id) == requested && offering.is_spot());
-        if is_spot && self.spot_alternatives.get(instance).is_none() {
+        if self.spot_alternatives.get(instance).is_none()
+            && let Some(offering) =
+                self.setup.offerings.iter().find(|offering| Some(&offering.id) == requested)
+            && offering.is_spot()
+        {
+            let pool = offering.pool.name.clone();
             let snapshot = self.take_snapshot(now, listings);
-            self.spot_alternatives.update(&self.configured_offerings, &snapshot);
+            self.spot_alternatives.update(&self.shortlist.including_pool(&pool), &snapshot);
         }
         self.spot_alternatives.get(instance).unwrap_or_default().to_vec()
     }
@@ -544,7 +545,7 @@ impl WorkloadSession {
         };
 
         // The shortlist depends on the rest of the snapshot, so the offerings are filled in last.
-        if let Some(offerings) = self.shortlist.update(&self.configured_offerings, &snapshot) {
+        if let Some(offerings) = self.shortlist.update(&snapshot) {
             self.setup.offerings =
                 offerings.iter().map(|offering| self.memory.overrides.capped(offering)).collect();
         }

@@ -7,7 +7,7 @@
 
 use ostler_config::Configuration;
 use ostler_engine::WorkloadSetup;
-use ostler_model::{Labels, Offering, WorkloadPolicy};
+use ostler_model::{Labels, Offering, PoolName, WorkloadId, WorkloadPolicy};
 use ostler_provider::{Listing, MinimumSizes, SuspendedPools, WithheldLabels};
 
 /// The restrictions of one or more providers, as their [`Listing`]s report them.
@@ -57,6 +57,17 @@ impl Restrictions {
         self
     }
 
+    /// The restrictions that concern one pool with `requirements`.
+    pub(crate) fn for_pool(&self, workload: &WorkloadId, pool: &PoolName) -> Self {
+        let pool_key = (workload.clone(), pool.clone());
+        let mut own = self.clone();
+        own.minimums
+            .retain(|(owner, offering), _| owner == workload && offering.presumed_pool() == pool.as_str());
+        own.suspended.retain(|key| *key == pool_key);
+        own.withheld_labels.retain(|key, _| *key == pool_key);
+        own
+    }
+
     /// Changes a workload's policy and offerings to match what its providers will really do. Each offering keeps its
     /// `launch_hash`. Nodes that were launched with another hash are replaced as outdated, and a restriction must not
     /// cause that.
@@ -72,7 +83,7 @@ impl Restrictions {
     }
 
     /// Applies the minimum, the suspension and the withheld labels that concern one offering.
-    fn apply_to_offering(&self, offering: &mut Offering) {
+    pub(crate) fn apply_to_offering(&self, offering: &mut Offering) {
         let workload = offering.pool.workload.clone();
         let pool_key = (workload.clone(), offering.pool.name.clone());
 
@@ -83,7 +94,9 @@ impl Restrictions {
         // A suspended pool gets no launches, not even to reach its minimum.
         if self.suspended.contains(&pool_key) {
             offering.min = 0;
-            offering.pool_mut().min = 0;
+            if offering.pool.min > 0 {
+                offering.pool_mut().min = 0;
+            }
         }
         if let Some(labels) = self.withheld_labels.get(&pool_key) {
             withhold_labels(offering, labels);

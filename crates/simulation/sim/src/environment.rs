@@ -155,7 +155,12 @@ impl WorkloadEnv {
         Self {
             offering_indexes: BTreeMap::new(),
             cluster: AnyCluster::new(config, scenario),
-            setup: WorkloadSetup { workload: config.id.clone(), policy, offerings },
+            setup: WorkloadSetup {
+                workload: config.id.clone(),
+                policy,
+                offerings,
+                sources: Default::default(),
+            },
             removed_offerings: Vec::new(),
             has_lost_a_store: false,
             original_policy: None,

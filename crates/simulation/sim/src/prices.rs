@@ -9,9 +9,34 @@ use ostler_catalogue::Prices;
 use ostler_config::WorkloadConfig;
 use ostler_config::scenario::{PriceChange, Scenario};
 use ostler_effective_config::EffectiveConfig;
+use ostler_engine::WorkloadSetup;
 use ostler_kube_sim::random::Random;
 use ostler_model::{Offering, ProviderId};
+use ostler_planner::NARROWING_THRESHOLD;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Moves the offerings of each pool with `requirements` into a source, so that the engine gets them as in the daemon.
+/// A small setup stays as it is, and so does one from a recording in which the pools' offerings are interleaved.
+pub(crate) fn use_offering_sources(setup: &mut WorkloadSetup) {
+    let runs = || setup.offerings.chunk_by(|a, b| a.is_from_catalogue() && a.pool == b.pool);
+    let from_catalogue = Vec::from_iter(runs().filter(|run| run[0].is_from_catalogue()));
+    let names = BTreeSet::from_iter(from_catalogue.iter().map(|run| run[0].pool.name.as_str()));
+    let count: usize = from_catalogue.iter().map(|run| run.len()).sum();
+    let has_other_ids = from_catalogue
+        .iter()
+        .copied()
+        .flatten()
+        .any(|offering| offering.id.presumed_pool() != offering.pool.name.as_str());
+    if count <= NARROWING_THRESHOLD || names.len() < from_catalogue.len() || has_other_ids {
+        return;
+    }
+
+    for run in from_catalogue {
+        setup.sources.insert(run[0].pool.name.clone(), Arc::new(run.to_vec()));
+    }
+    setup.offerings = runs().map(|run| run[0].clone()).collect();
+}
 
 /// The providers' prices, and the configuration that is derived from them.
 #[derive(Debug, Clone)]
@@ -97,6 +122,7 @@ impl WorkloadEnv {
     /// Replaces the offerings of pools with `requirements` by those in `workload`. Other pools keep the changes that
     /// earlier events have made.
     fn replace_offerings(&mut self, workload: &WorkloadConfig) {
+        let offerings: Vec<Offering> = workload.all_offerings().collect();
         let mut replaced_pools = BTreeSet::new();
         for old in std::mem::take(&mut self.setup.offerings) {
             if !workload.expansion.may_offer(&old.id) {
@@ -110,8 +136,7 @@ impl WorkloadEnv {
                 continue;
             }
             let behaviour = self.behaviours.get(&old.id).cloned().unwrap_or_default();
-            let offerings = workload.offerings.iter().map(|config| &config.offering);
-            for new in offerings.filter(|new| new.id.presumed_pool() == pool) {
+            for new in offerings.iter().filter(|new| new.id.presumed_pool() == pool) {
                 self.behaviours.insert(new.id.clone(), behaviour.clone());
 
                 // Each earlier `outdate` event has appended a `+` to the hash of the launch configuration. Repeat that,

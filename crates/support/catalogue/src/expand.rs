@@ -82,26 +82,6 @@ pub enum Excluded {
 }
 
 impl Catalogue {
-    /// All offerings of a pool, cheapest first. Those in `keep` are among them if they meet the
-    /// requirements, even if they are no longer sold.
-    ///
-    /// # Errors
-    /// Nothing is left.
-    pub fn offerings(
-        &self,
-        wish: &CatalogueQuery,
-        keep: &BTreeSet<Identity>,
-    ) -> Result<Vec<PricedType>, Excluded> {
-        let chosen = self.candidates(wish);
-        let is_there: BTreeSet<&Identity> = chosen.iter().flatten().map(|one| &one.identity).collect();
-        let kept = keep.iter().filter(|identity| !is_there.contains(identity));
-        let kept: Vec<PricedType> = kept.filter_map(|identity| self.kept(wish, identity)).collect();
-        let mut all = if kept.is_empty() { chosen? } else { chosen.unwrap_or_default() };
-        all.extend(kept);
-        all.sort_by(|a, b| a.order().cmp(&b.order()));
-        Ok(all)
-    }
-
     /// The requirements on types of which it is not known whether any type meets them.
     pub fn undecided<'w>(&self, wish: &'w CatalogueQuery) -> Vec<&'w Requirement> {
         let machines = self.instance_types();
@@ -241,7 +221,7 @@ impl Catalogue {
         if usable.is_empty() { vec![""] } else { usable }
     }
 
-    fn kept(&self, wish: &CatalogueQuery, identity: &Identity) -> Option<PricedType> {
+    pub(crate) fn kept(&self, wish: &CatalogueQuery, identity: &Identity) -> Option<PricedType> {
         let machine = self.instance_type(&identity.instance_type);
         let is_allowed = wish.on_types().all(|one| one.is_met_by(&machine.label(&one.key)) != Some(false))
             && wish.allows(identity.capacity)
@@ -274,6 +254,15 @@ fn has_room(offered: &Resources) -> bool {
 }
 
 impl CatalogueQuery {
+    /// A copy without the requirements that have no effect on the result, such as those on a team's own labels.
+    pub(crate) fn without_other_labels(&self) -> Self {
+        let mut query = self.clone();
+        query.requirements.retain(|requirement| {
+            is_instance_type_label(&requirement.key) || [ZONE, CAPACITY_TYPE, OS].contains(&&*requirement.key)
+        });
+        query
+    }
+
     fn has_kubelet_settings(&self) -> bool {
         matches!(&self.shape, ResourceModel::Node { kubelet, .. } if *kubelet != Kubelet::default())
     }
@@ -310,6 +299,15 @@ impl PricedType {
 }
 
 impl Identity {
+    /// Whether `text` begins with the instance type, the capacity type and the zone, as [`fmt::Display`] writes them.
+    pub fn is_prefix_of(&self, text: &str) -> bool {
+        let after_type = text.strip_prefix(&self.instance_type).and_then(|rest| rest.strip_prefix('-'));
+        let Some(rest) = after_type.and_then(|rest| rest.strip_prefix(self.capacity.name())) else {
+            return false;
+        };
+        self.zone.is_empty() || rest.strip_prefix('-').is_some_and(|rest| rest.starts_with(&self.zone))
+    }
+
     /// Reads what [`fmt::Display`] writes.
     pub fn read(name: &str) -> Option<Self> {
         CapacityType::ALL.into_iter().find_map(|capacity| {

@@ -9,7 +9,7 @@ pub use crate::polars::{PolarsConfig, Probe, ProbeKind};
 pub use crate::providers::*;
 pub use crate::ray::RayTls;
 pub use crate::ray::idle_stop::{Hook, IdleStopConfig};
-pub use crate::requirements::{Expansion, PriceConfig};
+pub use crate::requirements::{ExpandedPool, Expansion, PriceConfig};
 pub use crate::service::{ApiConfig, ClusterStore, Deadlines, StoreConfig};
 use ostler_model::{Millis, Offering, Policy, ProviderId, Scoring, WorkloadId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,6 +51,9 @@ pub struct WorkloadConfig {
     /// The settings that the planner follows when it scales the cluster, such as limits and timeouts.
     pub policy: Policy,
     /// The offerings of all pools, in the order of the file. Ray's scaling decisions depend on this order.
+    ///
+    /// A pool with `requirements` has thousands, so only one of them is here, to represent the pool. Use
+    /// [`Self::offering`] to look one up by its id, and [`Self::all_offerings`] to get them all.
     pub offerings: Vec<OfferingConfig>,
     /// How the pools with `requirements` were expanded into offerings, and the inputs for expanding them again.
     pub expansion: Expansion,

@@ -125,6 +125,14 @@ impl World {
         }
     }
 
+    /// The most memory that the running Ostler has had resident.
+    pub(super) fn peak_memory_mib(&self) -> u64 {
+        let pid = self.ostler.as_ref().and_then(Child::id).expect("Ostler runs");
+        let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("its status");
+        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("a peak");
+        peak.trim_end_matches("kB").trim().parse::<u64>().expect("a number") / 1024
+    }
+
     pub(crate) async fn status(&self) -> String {
         self.run(&format!("status --api http://{}", self.api)).await.1
     }

@@ -5,6 +5,7 @@ mod budget_checker;
 mod cluster;
 mod crds;
 mod manifest;
+mod many_pools;
 mod mock;
 mod random_edits;
 

@@ -525,7 +525,7 @@ fn configure_providers(config: &Configuration, providers: &Providers) -> Result<
 }
 
 /// The offerings of all workloads that use a provider, each with its launch template. Despite its name, a
-/// [`ServedPool`] is one offering.
+/// [`ServedPool`] is one offering. A pool with `requirements` has only one, which represents it.
 pub(crate) fn served_pools(config: &Configuration, provider: &ProviderId) -> Vec<ServedPool> {
     let is_karpenter = matches!(config.providers.get(provider), Some(ProviderConfig::NodeClaims(_)));
     let mut served = Vec::new();
@@ -554,18 +554,18 @@ impl Inner {
         let Some(written) = &self.written else { return false };
         let config = self.effective.configuration(written, self.config.as_deref());
 
-        let old_offerings =
-            self.config.iter().flat_map(|config| &config.workloads).map(|workload| &workload.offerings);
-        let has_changed = old_offerings.ne(config.workloads.iter().map(|workload| &workload.offerings));
+        let old_workloads = self.config.as_ref().map_or(&[][..], |old| &old.workloads);
+        let has_changed = old_workloads.len() != config.workloads.len()
+            || old_workloads.iter().zip(&config.workloads).any(|(old, new)| !old.has_same_offerings(new));
         self.config = Some(Arc::new(config));
         has_changed
     }
 
     /// Finds an offering in the effective configuration.
-    fn offering(&self, workload: &WorkloadId, offering: &OfferingId) -> Option<&OfferingConfig> {
+    fn offering(&self, workload: &WorkloadId, offering: &OfferingId) -> Option<OfferingConfig> {
         let workload =
             self.config.as_ref()?.workloads.iter().find(|configured| configured.id == *workload)?;
-        workload.offerings.iter().find(|configured| configured.offering.id == *offering)
+        workload.offering(offering)
     }
 }
 

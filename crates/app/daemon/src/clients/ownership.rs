@@ -111,7 +111,8 @@ fn provider_has_location(
     location: &str,
 ) -> bool {
     let has_location = |id: &ProviderId| provider_location(config, id).as_deref() == Some(location);
-    match workload.offerings.iter().find(|configured| pool.selects(&configured.offering)) {
+    let selected = workload.offerings.iter().find(|configured| pool.selects(&configured.offering));
+    match selected.cloned().or_else(|| workload.offering(&pool.as_str().into())) {
         Some(configured) => has_location(&configured.offering.pool.provider),
         // The machines of a pool that was removed from the configuration can be terminated through any provider.
         None => config.providers.keys().any(has_location),

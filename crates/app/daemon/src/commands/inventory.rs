@@ -11,7 +11,7 @@ use crate::error::DaemonError;
 use crate::run::store_writer::{build_commit, decode_records};
 use ostler_engine::WorkloadSetup;
 use ostler_lifecycle::Instance;
-use ostler_model::{CloudId, CloudInstance, Observed, OfferingId, WorkloadId, WorkloadState};
+use ostler_model::{CloudId, CloudInstance, Observed, Offering, OfferingId, WorkloadId, WorkloadState};
 use ostler_planner::{Action, Listings, Memory, Snapshot, SnapshotView, UnownedMachine};
 use ostler_store::{Store, Term};
 
@@ -26,6 +26,8 @@ pub struct Inventory {
 #[derive(Debug)]
 struct StoredWorkload {
     setup: WorkloadSetup,
+    /// The offerings that the planner needs, including all that have records or machines.
+    offerings: Vec<Offering>,
     /// The version of the stored records, which the next commit must name.
     version: u64,
     records: Vec<Instance>,
@@ -43,7 +45,13 @@ impl Inventory {
         for setup in connections.setups() {
             let stored = store.load(&setup.workload)?;
             let (records, memory) = decode_records(&setup.workload, &stored);
-            workloads.push(StoredWorkload { setup, version: stored.version, records, memory });
+            workloads.push(StoredWorkload {
+                setup,
+                offerings: Vec::new(),
+                version: stored.version,
+                records,
+                memory,
+            });
         }
 
         let at = now();
@@ -54,6 +62,11 @@ impl Inventory {
             let records = workloads.iter().flat_map(|stored| &stored.records);
             ostler_engine::add_own_strays(&mut listing.instances, listing.strays, records);
             listings.insert(id, Observed { at, result: Ok(listing.instances) });
+        }
+
+        // A pool with `requirements` has only one offering so far. Its shortlist has those of all machines.
+        for stored in &mut workloads {
+            stored.offerings = stored.snapshot(&listings, None).offerings;
         }
         Ok(Self { workloads, listings })
     }
@@ -138,25 +151,7 @@ impl Inventory {
     /// The complete input of the planner for a workload whose cluster was observed as `state`. `None` if the workload
     /// is not configured.
     pub(crate) fn snapshot(&self, workload: &WorkloadId, state: WorkloadState) -> Option<Snapshot> {
-        let stored = self.workload(workload)?;
-        let mut listings = self.listings.clone();
-        for machines in listings.values_mut().flat_map(|listing| &mut listing.result) {
-            machines.retain(|machine| machine.workload == *workload);
-        }
-
-        let at = now();
-        Some(Snapshot {
-            now: at,
-            workload: workload.clone(),
-            policy: stored.setup.policy.clone(),
-            offerings: stored.setup.offerings.clone(),
-            state: Some(Observed { at, result: Ok(state) }),
-            listings,
-            reports: Vec::new(),
-            instances: stored.records.clone(),
-            memory: stored.memory.clone(),
-            last_search: None,
-        })
+        Some(self.workload(workload)?.snapshot(&self.listings, Some(state)))
     }
 
     fn workload(&self, id: &WorkloadId) -> Option<&StoredWorkload> {
@@ -165,13 +160,38 @@ impl Inventory {
 }
 
 impl StoredWorkload {
+    /// The planner's input for this workload. `state` is the observation of its cluster, if there is one.
+    fn snapshot(&self, listings: &Listings, state: Option<WorkloadState>) -> Snapshot {
+        let workload = &self.setup.workload;
+        let mut listings = listings.clone();
+        for machines in listings.values_mut().flat_map(|listing| &mut listing.result) {
+            machines.retain(|machine| machine.workload == *workload);
+        }
+
+        let at = now();
+        let mut snapshot = Snapshot {
+            now: at,
+            workload: workload.clone(),
+            policy: self.setup.policy.clone(),
+            offerings: Vec::new(),
+            state: state.map(|state| Observed { at, result: Ok(state) }),
+            listings,
+            reports: Vec::new(),
+            instances: self.records.clone(),
+            memory: self.memory.clone(),
+            last_search: None,
+        };
+        snapshot.offerings = self.setup.shortlist(&snapshot);
+        snapshot
+    }
+
     /// The planner's view of this workload without an observation of its cluster, for queries and operators' actions.
     fn planner_view<'a>(&'a self, listings: &'a Listings) -> SnapshotView<'a> {
         SnapshotView {
             now: now(),
             workload: &self.setup.workload,
             policy: &self.setup.policy,
-            offerings: &self.setup.offerings,
+            offerings: &self.offerings,
             memory: &self.memory,
             instances: self.records.iter().collect(),
             listings,

@@ -87,7 +87,7 @@ pub async fn check_live(config: &Configuration, store: Option<&dyn Store>) -> Li
     for (id, settings) in &config.providers {
         match open_provider(factory, config, id) {
             Ok(provider) => {
-                check_provider(&provider, &one_offering_per_pool(config), id, &mut report).await;
+                check_provider(&provider, config, id, &mut report).await;
                 if let Some(machines) = list_read_only(&*provider, config, id).await {
                     listings.insert(id.clone(), machines);
                 }
@@ -239,18 +239,6 @@ fn trial_configuration(config: &Configuration, scratch: &Path, phase: TrialPhase
         .filter_map(|(id, provider)| Some((id.clone(), provider.isolated_for_trial(scratch, is_restarted)?)))
         .collect();
     Configuration { providers, ..config.clone() }
-}
-
-/// A copy of the configuration in which each pool with `requirements` keeps only its first offering. Checking an
-/// offering takes several calls, and such a pool can have thousands.
-fn one_offering_per_pool(config: &Configuration) -> Configuration {
-    let mut config = config.clone();
-    for workload in &mut config.workloads {
-        workload.offerings.dedup_by(|next, first| {
-            first.offering.is_from_catalogue() && first.offering.pool.name == next.offering.pool.name
-        });
-    }
-    config
 }
 
 /// Lists a provider's machines without side effects. `None` if the provider cannot do that, or does not respond in

@@ -32,17 +32,19 @@ impl Pricing {
     /// workload with the prices of `given`, which puts them into that catalogue.
     pub fn for_workload(given: Option<Prices>, workload: &WorkloadConfig) -> Self {
         // `expansion` holds what the `requirements` of the workload's pools were expanded to.
-        let from_catalogue = &workload.expansion.offerings;
+        let pools = workload.expansion.expanded_pools().values();
+        let sources: BTreeSet<Source> = pools
+            .flat_map(|pool| pool.selection().types())
+            .map(|priced_type| priced_type.priced.source)
+            .collect();
         let explicit_offerings = workload
             .offerings
             .iter()
             .map(|configured| &configured.offering)
-            .filter(|offering| !from_catalogue.contains_key(&offering.id));
+            .filter(|offering| !offering.is_from_catalogue());
 
         let mut pricing = Self::for_offerings(given, explicit_offerings);
-        pricing
-            .configured_sources
-            .extend(from_catalogue.values().map(|offering| offering.priced.source.description()));
+        pricing.configured_sources.extend(sources.into_iter().map(Source::description));
         if let Some(catalogue) = workload.expansion.catalogue() {
             pricing.catalogue = catalogue.clone();
         }

@@ -51,7 +51,7 @@ pub(crate) fn estimate_input(
         now: now(),
         cluster,
         policy: config.policy.clone(),
-        offerings: config.offerings.iter().map(|configured| configured.offering.clone()).collect(),
+        offerings: config.all_offerings().collect(),
         members: BTreeMap::new(),
         is_converted: false,
     }

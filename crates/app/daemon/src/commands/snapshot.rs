@@ -24,8 +24,7 @@ pub async fn take_snapshot(configuration: &Configuration) -> Result<Snapshot, Da
 
     // No provider is called. Each one gets an empty list of machines, so that the planner considers it reachable. An
     // offering is one node type.
-    let offerings: Vec<Offering> =
-        workload.offerings.iter().map(|configured| configured.offering.clone()).collect();
+    let offerings: Vec<Offering> = workload.all_offerings().collect();
     let empty_listing =
         |offering: &Offering| (offering.pool.provider.clone(), Observed { at, result: Ok(Vec::new()) });
     let snapshot = Snapshot {

@@ -9,6 +9,7 @@ use crate::clients::ownership;
 use crate::clock::now;
 use crate::run::store_writer::decode_records;
 use ostler_config::{Configuration, WorkloadConfig};
+use ostler_effective_config::{Restrictions, restricted_setup};
 use ostler_model::{CloudInstance, Observed, Policy, ProviderId, Timestamp, WorkloadState};
 use ostler_planner::{HoldReason, Listings, Report, Snapshot, Vocabulary, plan};
 use ostler_store::Store;
@@ -60,11 +61,11 @@ pub(crate) async fn detect(
             machines.iter().filter(|machine| machine.workload == workload.id).map(with_assumed_age);
         own_listings.insert(provider.clone(), Observed { at, result: Ok(own_machines.collect()) });
     }
-    let snapshot = Snapshot {
+    let mut snapshot = Snapshot {
         now: at,
         workload: workload.id.clone(),
         policy: Policy { ownership: ownership::for_workload(config, workload), ..workload.policy.clone() },
-        offerings: workload.offerings.iter().map(|configured| configured.offering.clone()).collect(),
+        offerings: Vec::new(),
         state: Some(Observed { at, result: Ok(state) }),
         listings: own_listings,
         reports: Vec::new(),
@@ -74,7 +75,8 @@ pub(crate) async fn detect(
     };
 
     // Like the daemon, first drop the catalogue's machine types that are no better than a cheaper one.
-    let report = plan(&snapshot.shortlisted()).report;
+    snapshot.offerings = restricted_setup(workload, &Restrictions::default()).shortlist(&snapshot);
+    let report = plan(&snapshot).report;
     if let Some(text) = why_machines_are_held(&report, Vocabulary::from_policy(&snapshot.policy)) {
         return Some(Mismatch::Error(format!("{text} [OSTLER-D019]")));
     }

@@ -2,8 +2,9 @@
 //! new one. A configuration that is invalid or unsafe is rejected as a whole, and the previous one stays in use.
 
 use crate::error::DaemonError;
-use ostler_config::Configuration;
+use ostler_config::{Configuration, OfferingConfig};
 use ostler_model::{Offering, OfferingId, ProviderId, WorkloadId, pluralize};
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -62,7 +63,7 @@ pub fn watch_configuration(loader: std::sync::Arc<dyn ConfigLoader>) -> Reloads 
 }
 
 /// Checks that a running daemon can switch from the configuration `old` to `new`. `count_machines` returns how many
-/// machines Ostler has of an offering, which is one kind of machine of a pool.
+/// machines a workload has of each offering, which is one kind of machine of a pool.
 ///
 /// # Errors
 /// [`DaemonError::Unusable`] if a setting has changed that is read only at startup, or if Ostler would lose track of
@@ -70,7 +71,7 @@ pub fn watch_configuration(loader: std::sync::Arc<dyn ConfigLoader>) -> Reloads 
 pub(crate) fn check_change(
     old: &Configuration,
     new: &Configuration,
-    count_machines: impl Fn(&WorkloadId, &OfferingId) -> usize,
+    count_machines: impl Fn(&WorkloadId) -> BTreeMap<OfferingId, usize>,
 ) -> Result<(), DaemonError> {
     if old.api != new.api {
         return Err(needs_restart("api"));
@@ -81,9 +82,9 @@ pub(crate) fn check_change(
 
     // A workload in shadow mode only reports what it would do. It has launched no machines, so it cannot lose any.
     for workload in old.workloads.iter().filter(|workload| !workload.policy.is_shadow()) {
-        for offering in workload.offerings.iter().map(|config| &config.offering) {
-            let count = count_machines(&workload.id, &offering.id);
-            if count == 0 || still_finds_machines(old, new, &workload.id, offering) {
+        for (id, count) in count_machines(&workload.id) {
+            let Some(OfferingConfig { offering, .. }) = workload.offering(&id) else { continue };
+            if count == 0 || still_finds_machines(old, new, &workload.id, &offering) {
                 continue;
             }
             let lost = pluralize(count, "machine");
@@ -117,22 +118,22 @@ fn still_finds_machines(
     };
     let old_provider = &offering.pool.provider;
 
-    let new_provider =
-        match new_workload.offerings.iter().find(|configured| configured.offering.id == offering.id) {
-            Some(configured) => &configured.offering.pool.provider,
-            // The offering was removed, so its machines will be terminated through the provider that it had. That is
-            // impossible if the provider's machines have no tags, and are found only through their configured pool.
-            None => {
-                if new
-                    .providers
-                    .get(old_provider)
-                    .is_some_and(|provider| provider.listing_properties().are_found_by_pool)
-                {
-                    return false;
-                }
-                old_provider
+    let new_offering = new_workload.offering(&offering.id);
+    let new_provider = match &new_offering {
+        Some(configured) => &configured.offering.pool.provider,
+        // The offering was removed, so its machines will be terminated through the provider that it had. That is
+        // impossible if the provider's machines have no tags, and are found only through their configured pool.
+        None => {
+            if new
+                .providers
+                .get(old_provider)
+                .is_some_and(|provider| provider.listing_properties().are_found_by_pool)
+            {
+                return false;
             }
-        };
+            old_provider
+        }
+    };
 
     let new_identity = provider_identity(new, new_provider);
     new_identity.is_some() && new_identity == provider_identity(old, old_provider)
@@ -194,7 +195,8 @@ pub(crate) mod tests {
         let changed = text.replace(from, to);
         assert_ne!(text, changed, "{from}");
         let (old, new) = (configuration(&text), configuration(&changed));
-        let verdict = |machines: usize| match check_change(&old, &new, |_, _| machines) {
+        let verdict = |machines: usize| match check_change(&old, &new, |_| [("cpu".into(), machines)].into())
+        {
             Ok(()) => "taken over".to_owned(),
             Err(error) => error.to_string(),
         };
@@ -254,9 +256,11 @@ pub(crate) mod tests {
             ))
         };
         let (old, new) = (configured("general"), configured("other"));
-        let error = check_change(&old, &new, |_, _| 2).expect_err("two machines would be lost").to_string();
+        let error = check_change(&old, &new, |_| [("general".into(), 2)].into())
+            .expect_err("two machines would be lost")
+            .to_string();
         assert!(error.contains("pool general") && error.ends_with("[OSTLER-D015]"), "{error}");
-        assert!(check_change(&old, &new, |_, _| 0).is_ok());
+        assert!(check_change(&old, &new, |_| BTreeMap::new()).is_ok());
     }
 
     #[test]

@@ -52,13 +52,11 @@ pub(super) fn simulate_takeover(
         candidates.iter().filter_map(|candidate| candidate.offering_ids.first().cloned()).collect();
     let expanded = workload.expanded(prices, &best_ids);
     let current_offerings = index_by_id(snapshot.offerings.iter());
-    let future_offerings = index_by_id(
-        expanded
-            .offerings
-            .iter()
-            .map(|configured| &configured.offering)
-            .filter(|offering| !offering.resources.0.is_empty()),
-    );
+    let possible_ids: BTreeSet<&OfferingId> =
+        candidates.iter().flat_map(|candidate| &candidate.offering_ids).collect();
+    let possible: Vec<Offering> =
+        possible_ids.into_iter().filter_map(|id| Some(expanded.offering(id)?.offering)).collect();
+    let future_offerings = index_by_id(possible.iter().filter(|offering| !offering.resources.0.is_empty()));
 
     // The fleet has the offering of each machine that Ostler manages, including the nodes adopted so far.
     let mut fleet: Vec<&Offering> = listed_machines(snapshot)

@@ -38,7 +38,7 @@ use crate::status::status_store::StatusStore;
 use ostler_config::Configuration;
 use ostler_effective_config::Restrictions;
 use ostler_engine::{Alarm, Engine, Input, Output};
-use ostler_lifecycle::{Effect, EffectKind, Instance, StateName};
+use ostler_lifecycle::{Effect, EffectKind, StateName};
 use ostler_model::{Millis, Observed, OfferingId, Timestamp, WorkloadId};
 use ostler_planner::{Plan, Snapshot};
 use ostler_store::{Store, Term};
@@ -282,19 +282,22 @@ impl MainLoop {
     /// Checks that a running daemon can switch to `new`, and then replaces the clients whose settings have changed.
     fn switch_configuration(&self, new: Configuration) -> Result<(), String> {
         if let Some(old) = self.connections.config() {
-            let count_machines = |workload: &_, offering: &_| self.count_machines(workload, offering);
+            let count_machines = |workload: &_| self.count_machines(workload);
             reload::check_change(&old, &new, count_machines).map_err(|error| error.to_string())?;
         }
         self.connections.reload(new).map_err(|error| error.to_string())
     }
 
-    /// Counts the instance records of an offering whose machine exists or has been requested.
-    fn count_machines(&self, workload: &WorkloadId, offering: &OfferingId) -> usize {
-        let has_machine = |record: &&Instance| {
+    /// Counts the instance records of each offering whose machine exists or has been requested.
+    fn count_machines(&self, workload: &WorkloadId) -> BTreeMap<OfferingId, usize> {
+        let mut counts = BTreeMap::new();
+        for record in self.engine.records(workload) {
             let state = record.state().name();
-            record.offering() == offering && state != StateName::Queued && !state.is_final()
-        };
-        self.engine.records(workload).filter(has_machine).count()
+            if state != StateName::Queued && !state.is_final() {
+                *counts.entry(record.offering().clone()).or_default() += 1;
+            }
+        }
+        counts
     }
 
     /// Passes an input to the engine.

@@ -57,11 +57,13 @@ impl Admin for StatusStore {
     /// be lowered by an earlier cap, so the cap is compared with the configured maximum here.
     fn warning(&self, workload: &WorkloadId, action: &Action) -> Option<String> {
         let Action::Cap { pool, max: cap } = action else { return None };
-        let setups = self.connections.setups();
-        let setup = setups.iter().find(|setup| setup.workload == *workload)?;
+        let config = self.connections.config()?;
+        let workload = config.workloads.iter().find(|configured| configured.id == *workload)?;
 
-        let capped = setup.offerings.iter().filter(|offering| pool.selects(offering));
-        let Some(max) = capped.map(|offering| offering.max).max() else {
+        let named = workload.offering(&pool.as_str().into());
+        let capped =
+            workload.offerings.iter().chain(&named).filter(|configured| pool.selects(&configured.offering));
+        let Some(max) = capped.map(|configured| configured.offering.max).max() else {
             return Some("the cap has no effect, because the pool has no such offering".to_owned());
         };
         (*cap > max).then(|| format!("the cap has no effect, because the configured maximum is {max}"))

@@ -98,10 +98,19 @@ fn records_of_provider<'s>(
     session: &'s WorkloadSession,
     provider: &ProviderId,
 ) -> impl Iterator<Item = &'s Instance> {
-    let offerings =
-        session.configured_offerings.iter().filter(|offering| offering.pool.provider == *provider);
-    let offering_ids: BTreeSet<_> = offerings.map(|offering| &offering.id).collect();
-    session.records.values().filter(move |record| offering_ids.contains(record.offering()))
+    let mut offering_ids = BTreeSet::new();
+    let mut whole_pools = BTreeSet::new();
+    for offering in
+        session.shortlist.configured().iter().filter(|offering| offering.pool.provider == *provider)
+    {
+        offering_ids.insert(&offering.id);
+        if session.shortlist.is_representative(offering) {
+            whole_pools.insert(offering.pool.name.as_str());
+        }
+    }
+    session.records.values().filter(move |record| {
+        offering_ids.contains(record.offering()) || whole_pools.contains(record.offering().presumed_pool())
+    })
 }
 
 /// Replaces each creation time that lies in the future with the time at which the machine was first listed. The

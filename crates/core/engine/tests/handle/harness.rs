@@ -198,7 +198,12 @@ pub(crate) fn setup(name: &str) -> WorkloadSetup {
             ..RayPolicy::default()
         }),
     };
-    WorkloadSetup { workload: workload.into(), policy, offerings: vec![offering] }
+    WorkloadSetup {
+        workload: workload.into(),
+        policy,
+        offerings: vec![offering],
+        sources: Default::default(),
+    }
 }
 
 fn shape() -> Shape {

@@ -12,7 +12,7 @@ use super::Contender;
 use super::needs::Needs;
 use crate::snapshot::Snapshot;
 use crate::supply::health::OfferingHealth;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_lifecycle::{Instance, StateName};
@@ -32,23 +32,31 @@ impl SpotAlternatives {
         self.0.get(record).map(Vec::as_slice)
     }
 
-    /// Chooses alternatives for the new spot launches, and forgets the launches that are no longer open. `all` are all
-    /// offerings, of which the snapshot has only those that are worth considering in a plan.
+    /// Chooses alternatives for the new spot launches, and forgets the launches that are no longer open. `all` has all
+    /// offerings of one or more pools, of which the snapshot has only those that are worth considering in a plan. The
+    /// launches of other pools are left as they are.
     pub fn update(&mut self, all: &[Offering], snapshot: &Snapshot) {
         let indexes: BTreeMap<&OfferingId, OfferingIx> =
             OfferingIx::enumerate(all).map(|(index, offering)| (&offering.id, index)).collect();
         let mut planned_usage = SpotMarkets::new(all, snapshot.policy.max_spot_share);
         let mut open_launches = BTreeMap::new();
+        let mut open_in_other_pools = BTreeSet::new();
         for record in snapshot.instances.iter().filter(|record| is_active(record)) {
-            let Some(&offering) = indexes.get(record.offering()) else { continue };
+            let is_open = record.state().name() == StateName::Requested;
+            let Some(&offering) = indexes.get(record.offering()) else {
+                if is_open {
+                    open_in_other_pools.insert(record.id());
+                }
+                continue;
+            };
             planned_usage.add(offering, 1);
-            if record.state().name() == StateName::Requested && all[offering].is_spot() {
+            if is_open && all[offering].is_spot() {
                 open_launches.insert(record.id(), offering);
             }
         }
 
         // A launch keeps the alternatives that it has, so only the new launches remain to be handled.
-        self.0.retain(|id, _| open_launches.contains_key(id));
+        self.0.retain(|id, _| open_launches.contains_key(id) || open_in_other_pools.contains(id));
         open_launches.retain(|id, _| !self.0.contains_key(*id));
 
         // A launch may end up in any market that it names, so the worst case counts it in all of them.

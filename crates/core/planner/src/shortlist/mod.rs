@@ -5,59 +5,154 @@
 //! as much of every requested resource, and is available. [`Needs`] holds all that this comparison depends on.
 //!
 //! A pool with `requirements` takes its offerings from the *catalogue* of instance types. The engine, which calls the
-//! planner, narrows those before it takes a snapshot, and only when the needs change. Offerings that are listed in the
-//! configuration are in every snapshot and report, so the planner narrows those.
+//! planner, narrows those before it takes a snapshot. It reads one pool at a time from its [`OfferingSource`], and only
+//! if the pool or the needs that concern it have changed. Offerings that are listed in the configuration are in every
+//! snapshot and report, so the planner narrows those.
 
 mod alternatives;
 mod needs;
 mod resemblance;
 mod selected_labels;
+mod source;
 
 pub use alternatives::SpotAlternatives;
+pub use source::{OfferingSource, OfferingSources};
 
 use crate::report::{PoolReport, Report};
 use crate::snapshot::Snapshot;
 use crate::supply::generations;
 use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use needs::Needs;
 use ostler_model::kube::{Expander, node_labels};
-use ostler_model::{Offering, OfferingIx, PoolKind, Quantity};
+use ostler_model::{Offering, OfferingIx, PoolKind, PoolName, Quantity};
 
 /// Up to this many offerings are not narrowed, because that would save no time.
-const NARROWING_THRESHOLD: usize = 100;
+pub const NARROWING_THRESHOLD: usize = 100;
 
-/// Remembers the needs for which the catalogue offerings of one configuration were last narrowed.
+/// The configured offerings of a workload, and the result of narrowing those from the catalogue.
 #[derive(Debug, Clone, Default)]
-pub struct Shortlist(Option<Needs>);
+pub struct Shortlist {
+    /// The offerings in the order of the configuration. A pool in `pools` has only its representative here.
+    configured: Vec<Offering>,
+    /// The pools that have an [`OfferingSource`].
+    pools: BTreeMap<PoolName, PoolShortlist>,
+    /// The needs of the latest update. `None` if the next update must return a result.
+    needs: Option<Needs>,
+}
+
+/// The shortlist of one pool that has an [`OfferingSource`].
+#[derive(Debug, Clone)]
+struct PoolShortlist {
+    source: Arc<dyn OfferingSource>,
+    /// The needs for which `offerings` were chosen. `None` if they are not from the present source.
+    needs: Option<Needs>,
+    offerings: Vec<Offering>,
+}
 
 impl Shortlist {
-    /// Returns the offerings of `all` that a plan of this snapshot could use. `None` if the previous result is still
-    /// valid, or if there are too few offerings to narrow. The snapshot's own offerings are not read.
-    pub fn update(&mut self, all: &[Offering], snapshot: &Snapshot) -> Option<Vec<Offering>> {
-        if !is_worth_narrowing(all, Offering::is_from_catalogue) {
-            return None;
+    /// Sets the configured offerings. A pool whose source builds the same offerings as before keeps its shortlist.
+    ///
+    /// Either all pools with `requirements` have a source, or none. With sources, they are narrowed however small.
+    pub fn configure(&mut self, offerings: Vec<Offering>, sources: OfferingSources) {
+        let mut previous = core::mem::take(&mut self.pools);
+        for (name, source) in sources {
+            let pool = match previous.remove(&name) {
+                Some(pool) if pool.source.has_same_offerings(&*source) => PoolShortlist { source, ..pool },
+                Some(pool) => PoolShortlist { source, needs: None, ..pool },
+                None => PoolShortlist { source, needs: None, offerings: Vec::new() },
+            };
+            self.pools.insert(name, pool);
         }
+        self.configured = offerings;
+        self.needs = None;
+    }
 
-        let needs = Needs::new(snapshot);
-        if self.0.as_ref() == Some(&needs) {
-            return None;
-        }
-
-        let mut offerings = narrow(all, Offering::is_from_catalogue, &needs);
-        if snapshot.policy.kubernetes().is_some() {
-            // Compute the full node labels once here instead of in every plan. Offerings that are in use are skipped,
-            // because the planner must tell their declared labels from the assumed ones.
-            for offering in &mut offerings {
-                if offering.is_from_catalogue() && !needs.is_in_use(offering) {
-                    offering.labels = node_labels(offering);
-                }
+    /// Makes the next update return a result, and returns the offerings to use until then.
+    ///
+    /// A changed pool still has the offerings that were chosen from its previous source, so that the calls in progress
+    /// find theirs. Its representative comes first, and has the pool's present settings.
+    pub fn reset(&mut self) -> Vec<Offering> {
+        self.needs = None;
+        let mut offerings = Vec::new();
+        for configured in &self.configured {
+            offerings.push(configured.clone());
+            if let Some(pool) = self.represented_pool(configured) {
+                offerings.extend(pool.offerings.iter().filter(|other| other.id != configured.id).cloned());
             }
         }
-        self.0 = Some(needs);
+        offerings
+    }
+
+    /// Returns the offerings that a plan of this snapshot could use. `None` if the previous result is still valid, or
+    /// if there are too few offerings to narrow. The snapshot's own offerings are not read.
+    pub fn update(&mut self, snapshot: &Snapshot) -> Option<Vec<Offering>> {
+        if self.pools.is_empty() && !is_worth_narrowing(&self.configured, Offering::is_from_catalogue) {
+            return None;
+        }
+        let needs = Needs::new(snapshot);
+        if self.needs.as_ref() == Some(&needs) {
+            return None;
+        }
+
+        for (name, pool) in &mut self.pools {
+            let pool_needs = needs.for_pool(name);
+            if pool.needs.as_ref() != Some(&pool_needs) {
+                pool.offerings = narrow_catalogue(&pool.source.offerings(), &pool_needs, snapshot);
+                pool.needs = Some(pool_needs);
+            }
+        }
+
+        // A representative is alone in its pool, so it is never dominated.
+        let mut offerings = Vec::new();
+        for offering in narrow_catalogue(&self.configured, &needs, snapshot) {
+            match self.represented_pool(&offering) {
+                Some(pool) => offerings.extend_from_slice(&pool.offerings),
+                None => offerings.push(offering),
+            }
+        }
+        self.needs = Some(needs);
         Some(offerings)
     }
+
+    /// The configured offerings, of which one represents each pool that has a source.
+    pub fn configured(&self) -> &[Offering] {
+        &self.configured
+    }
+
+    /// Whether one of the [configured](Self::configured) offerings represents its whole pool.
+    pub fn is_representative(&self, offering: &Offering) -> bool {
+        self.represented_pool(offering).is_some()
+    }
+
+    /// Offerings that include all those of one pool, whether or not they are on the shortlist.
+    pub fn including_pool(&self, pool: &PoolName) -> Cow<'_, [Offering]> {
+        match self.pools.get(pool) {
+            Some(pool) => Cow::Owned(pool.source.offerings()),
+            None => Cow::Borrowed(&self.configured),
+        }
+    }
+
+    fn represented_pool(&self, offering: &Offering) -> Option<&PoolShortlist> {
+        if offering.is_from_catalogue() { self.pools.get(&offering.pool.name) } else { None }
+    }
+}
+
+/// Returns the offerings without the dominated ones among those from the catalogue.
+fn narrow_catalogue(all: &[Offering], needs: &Needs, snapshot: &Snapshot) -> Vec<Offering> {
+    let mut offerings = narrow(all, Offering::is_from_catalogue, needs);
+    if snapshot.policy.kubernetes().is_some() {
+        // Compute the full node labels once here instead of in every plan. Offerings that are in use are skipped,
+        // because the planner must tell their declared labels from the assumed ones.
+        for offering in &mut offerings {
+            if offering.is_from_catalogue() && !needs.is_in_use(offering) {
+                offering.labels = node_labels(offering);
+            }
+        }
+    }
+    offerings
 }
 
 impl Snapshot {

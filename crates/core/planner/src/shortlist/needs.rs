@@ -11,7 +11,9 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, KubePolicy, PODS};
-use ostler_model::{EffectOutcome, FailureScope, Labels, Offering, OfferingId, Quantity, Resources};
+use ostler_model::{
+    EffectOutcome, FailureScope, Labels, Offering, OfferingId, PoolName, Quantity, Resources,
+};
 
 /// The total demand is multiplied by this factor, because the last machines under a maximum are sized for growth.
 const GROWTH_FACTOR: u128 = 4;
@@ -75,6 +77,19 @@ impl Needs {
                 .cloned()
                 .collect(),
             pods: policy.kubernetes().map(|policy| PodNeeds::new(snapshot, policy)),
+        }
+    }
+
+    /// The needs without what concerns only the offerings of other pools, so that a launch in one pool does not change
+    /// the needs of the rest.
+    pub(super) fn for_pool(&self, pool: &PoolName) -> Self {
+        Self {
+            referenced: ids_in_pool(&self.referenced, pool),
+            refused_scopes: self.refused_scopes.clone(),
+            examples: self.examples.for_pool(pool),
+            spot_markets: self.spot_markets,
+            limited_resources: self.limited_resources.clone(),
+            pods: self.pods.clone(),
         }
     }
 
@@ -151,6 +166,16 @@ impl PodNeeds {
                 .collect(),
         }
     }
+}
+
+/// Those of `ids` that belong to a pool with `requirements`.
+pub(super) fn ids_in_pool(ids: &BTreeSet<OfferingId>, pool: &PoolName) -> BTreeSet<OfferingId> {
+    let prefix = alloc::format!("{pool}/");
+    let from_prefix = ids.range(OfferingId::from(prefix.as_str())..);
+    let with_prefix = from_prefix.take_while(|id| id.as_str().starts_with(&prefix));
+    // A followed pool keeps the offering that had the pool's own name before the pool got its `requirements`.
+    let with_pool_name = ids.get(&OfferingId::from(pool.as_str()));
+    with_prefix.chain(with_pool_name).cloned().collect()
 }
 
 /// Adds the requests of `count` pods to the totals.

@@ -5,6 +5,7 @@
 //! not push an offering off the shortlist that does not resemble it. Offerings are compared only if they have the same
 //! [`Resemblance`] to the known faulty and working ones.
 
+use super::needs::ids_in_pool;
 use crate::attempts::attributes::{Attribute, Attributes};
 use crate::snapshot::Snapshot;
 use alloc::collections::BTreeSet;
@@ -58,6 +59,11 @@ impl Examples {
             }
         }
         examples
+    }
+
+    /// The examples that belong to one pool with `requirements`. Those of other pools say nothing about it.
+    pub(super) fn for_pool(&self, pool: &PoolName) -> Self {
+        Self { faulty: ids_in_pool(&self.faulty, pool), working: ids_in_pool(&self.working, pool) }
     }
 
     pub(super) fn contains(&self, id: &OfferingId) -> bool {

@@ -5,7 +5,7 @@
 use crate::draft::Draft;
 use alloc::vec::Vec;
 use ostler_model::kube::{ARCH, ZONE};
-use ostler_model::{Offering, OfferingIx, Price};
+use ostler_model::{Offering, OfferingIx, PoolName, Price, Quantity};
 use ostler_scaling::decision::Launch;
 
 /// A newer generation is preferred if it costs at most this many percent more.
@@ -65,9 +65,11 @@ struct Upgrade {
     generations: u64,
 }
 
-/// An offering whose generation is known. The order of the fields sorts by price.
+/// An offering whose generation is known. The order of the fields sorts those of one pool and size by price.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct PricedGeneration {
+struct PricedGeneration<'o> {
+    cpus: Quantity,
+    pool: &'o PoolName,
     price: Price,
     generation: u64,
     offering: OfferingIx,
@@ -82,7 +84,13 @@ fn find_upgrades(offerings: &[Offering]) -> Vec<Upgrade> {
             && !offering.price.is_zero()
             && let Some(generation) = generation(&offering.instance_type)
         {
-            by_price.push(PricedGeneration { price: offering.price, generation, offering: index });
+            by_price.push(PricedGeneration {
+                cpus: offering.resources.cpus(),
+                pool: &offering.pool.name,
+                price: offering.price,
+                generation,
+                offering: index,
+            });
         }
     }
     by_price.sort_unstable();
@@ -90,7 +98,10 @@ fn find_upgrades(offerings: &[Offering]) -> Vec<Upgrade> {
     let mut upgrades = Vec::new();
     for (position, older) in by_price.iter().enumerate() {
         let highest_price = older.price + Price(older.price.0 / 100).times(PREMIUM_PERCENT);
-        for newer in by_price[position..].iter().take_while(|other| other.price <= highest_price) {
+        let is_close = |other: &&PricedGeneration<'_>| {
+            other.price <= highest_price && other.cpus == older.cpus && other.pool == older.pool
+        };
+        for newer in by_price[position..].iter().take_while(is_close) {
             if newer.generation > older.generation
                 && differ_only_in_type(&offerings[older.offering], &offerings[newer.offering])
             {
@@ -102,13 +113,12 @@ fn find_upgrades(offerings: &[Offering]) -> Vec<Upgrade> {
     upgrades
 }
 
-/// Whether `newer` can replace `older`. The first letter of an instance type is its category, such as `m` or `c`.
+/// Whether `newer` can replace `older`, which is in the same pool and has as many CPUs. The first letter of an instance
+/// type is its category, such as `m` or `c`.
 fn differ_only_in_type(older: &Offering, newer: &Offering) -> bool {
     older.instance_type.chars().next() == newer.instance_type.chars().next()
         && older.capacity_type == newer.capacity_type
-        && older.pool.name == newer.pool.name
         && [ZONE, ARCH].iter().all(|&key| older.labels.get(key) == newer.labels.get(key))
-        && older.resources.cpus() == newer.resources.cpus()
         && older.capacity("memory") <= newer.capacity("memory")
 }
 

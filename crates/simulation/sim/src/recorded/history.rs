@@ -323,7 +323,12 @@ impl RecordedSettings {
                 || (offering.is_from_catalogue() && current_pools.contains(offering.pool.name.as_str()))
         };
         let offerings = self.offerings.iter().filter(is_configured).cloned().collect();
-        Some(WorkloadSetup { workload: workload.clone(), policy: self.policy?, offerings })
+        Some(WorkloadSetup {
+            workload: workload.clone(),
+            policy: self.policy?,
+            offerings,
+            sources: Default::default(),
+        })
     }
 }
 

@@ -41,8 +41,9 @@ impl Simulation {
     /// Makes Ostler reload its configuration. Does nothing while Ostler is down.
     pub fn reload_config(&mut self) {
         if let Some(process) = &self.process {
-            let setups = process.setups(&self.env);
+            let mut setups = process.setups(&self.env);
             self.trace.log_suspended_pools(self.env.now, &setups);
+            setups.iter_mut().for_each(crate::prices::use_offering_sources);
             self.feed_engine(Input::Configured(setups));
         }
     }

@@ -49,8 +49,12 @@ impl WorkloadConfig {
             }
         }
 
-        if is_ray {
-            prices.estimate(self.offerings.iter_mut());
+        // Estimates follow from the prices of all other offerings, so build those of the pools with `requirements`.
+        if is_ray && self.offerings.iter().any(|config| !prices.is_known(&config.offering)) {
+            let mut from_catalogue: Vec<Offering> =
+                self.expansion.expanded_pools().values().flat_map(|pool| pool.offerings()).collect();
+            let stored = self.offerings.iter_mut().map(|config| &mut config.offering);
+            self.expansion.ray_prices.estimate(stored.chain(&mut from_catalogue));
         }
     }
 }
@@ -108,7 +112,7 @@ impl NodeTypePrices {
         offerings: impl Iterator<Item = &'o mut OfferingConfig>,
         file: &SourceFile<'_>,
     ) {
-        for Offering { id, price, .. } in self.estimate(offerings) {
+        for Offering { id, price, .. } in self.estimate(offerings.map(|config| &mut config.offering)) {
             let message = format!("`{id}` has no known price, so it is estimated at {price} per hour");
             file.general_warning(Code::EstimatedPrice, message, "set its `price`, which may be 0");
         }
@@ -117,9 +121,8 @@ impl NodeTypePrices {
     /// Estimates the missing prices from the size of each node type, and returns the offerings that it changed.
     /// Node types with `max: 0` get no estimate. Estimates are only made if some type has a price above zero, or if
     /// spot and on-demand types are mixed.
-    fn estimate<'o>(&self, offerings: impl Iterator<Item = &'o mut OfferingConfig>) -> Vec<&'o mut Offering> {
-        let (known, mut missing): (Vec<_>, Vec<_>) =
-            offerings.map(|config| &mut config.offering).partition(|offering| self.is_known(offering));
+    fn estimate<'o>(&self, offerings: impl Iterator<Item = &'o mut Offering>) -> Vec<&'o mut Offering> {
+        let (known, mut missing): (Vec<_>, Vec<_>) = offerings.partition(|offering| self.is_known(offering));
         missing.retain(|offering| offering.max > 0);
 
         // If no type has a price and all have the same capacity type, estimates would only be proportional to the

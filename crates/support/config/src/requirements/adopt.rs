@@ -56,8 +56,8 @@ fn source_node_pool(offering: &Offering) -> &str {
 /// the requirements list, such as `+red`), `+efa` for Elastic Fabric Adapters, and the open labels (custom labels whose
 /// values pods choose, such as `+team=red`).
 fn expanded_ids(pool: &Offering, requirements: &PoolRequirements, node: &KubeNode) -> Vec<OfferingId> {
-    let variant = match requirements.variants.iter().find(|(_, labels)| has_labels(node, labels)) {
-        Some((suffix, _)) => suffix.as_str(),
+    let variant = match requirements.variants.iter().find(|variant| has_labels(node, &variant.labels)) {
+        Some(variant) => variant.suffix.as_str(),
         None if requirements.is_followed => "",
         None => return Vec::new(),
     };

@@ -11,6 +11,7 @@ use ostler_catalogue::{
 use ostler_model::Labels;
 use ostler_model::kube::{ARCH, INSTANCE_TYPE};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// The label with the id of an AWS zone, such as `use1-az1`. Unlike its name, the id is the same in all accounts.
 pub(super) const ZONE_ID: &str = "topology.k8s.aws/zone-id";
@@ -58,9 +59,9 @@ const EXPECTED_ON_OTHER_CLOUDS: [(&str, &str); 5] = [
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct TypeLabels {
     /// The keys of the labels that a launch requests.
-    requested: BTreeSet<String>,
+    requested: BTreeSet<Arc<str>>,
     /// The keys of the labels that a node gets without requesting them.
-    expected: BTreeSet<String>,
+    expected: BTreeSet<Arc<str>>,
     /// Expected labels whose value is the same for every instance type.
     fixed: Labels,
 }
@@ -69,7 +70,7 @@ impl TypeLabels {
     /// For instances that are launched without Karpenter. Only the kubelet labels their nodes, so only the
     /// architecture is predicted. It counts as requested because [`Self::for_karpenter`] starts from this set.
     pub(super) fn for_kubelet() -> Self {
-        Self { requested: [ARCH.to_owned()].into(), ..Self::default() }
+        Self { requested: [Arc::from(ARCH)].into(), ..Self::default() }
     }
 
     /// For nodes that Karpenter launches. `aws_domain` is the domain of their labels, or `None` if they are not on EC2.
@@ -80,12 +81,12 @@ impl TypeLabels {
         for Requirement { key, .. } in requirements {
             let is_speed = key.ends_with("-bandwidth") || key.ends_with("-mhz");
             if is_instance_type_label(key) && key != INSTANCE_TYPE && !is_speed {
-                labels.requested.insert(key.clone());
+                labels.requested.insert(key.as_str().into());
             }
         }
 
         let Some(domain) = aws_domain else { return labels };
-        let full_key = |name: &str| format!("{domain}/instance-{name}");
+        let full_key = |name: &str| Arc::<str>::from(format!("{domain}/instance-{name}"));
         labels.requested.extend(MAIN_AWS_LABELS.map(full_key));
         labels.expected.extend(EXPECTED_ON_AWS.map(full_key));
 
@@ -96,7 +97,7 @@ impl TypeLabels {
         } else {
             "dedicated"
         };
-        labels.fixed.insert(tenancy.into(), value.into());
+        labels.fixed.insert(tenancy, value.into());
         labels
     }
 
@@ -113,8 +114,8 @@ impl TypeLabels {
         // because its releases disagree on some values, such as the accelerator of `trn1`.
         if AWS_LABEL_DOMAINS.contains(&group) {
             for key in MAIN_AWS_LABELS.map(|name| format!("{group}/instance-{name}")) {
-                self.requested.remove(&key);
-                self.expected.insert(key);
+                self.requested.remove(key.as_str());
+                self.expected.insert(key.into());
             }
         }
 
@@ -126,7 +127,7 @@ impl TypeLabels {
 
         for (domain, label) in EXPECTED_ON_OTHER_CLOUDS {
             if domain == group {
-                self.expected.insert(format!("{domain}/{label}"));
+                self.expected.insert(format!("{domain}/{label}").into());
             }
         }
         self
@@ -157,9 +158,9 @@ impl TypeLabels {
 }
 
 /// The labels with these `keys` whose value the catalogue knows for an instance type.
-fn known_labels(instance_type: &MachineType, keys: &BTreeSet<String>) -> Labels {
-    let label = |key: &String| match instance_type.label(key) {
-        Label::Is(value) => Some((key.as_str().into(), value.into())),
+fn known_labels(instance_type: &MachineType, keys: &BTreeSet<Arc<str>>) -> Labels {
+    let label = |key: &Arc<str>| match instance_type.label(key) {
+        Label::Is(value) => Some((key.clone(), value.into())),
         _ => None,
     };
     keys.iter().filter_map(label).collect()

@@ -1,7 +1,7 @@
 //! Pools with `requirements`, which select instance types by their labels, as a Karpenter NodePool does.
 //!
 //! Such a pool is first read like any other, as a single offering (one kind of machine) without an instance type. That
-//! offering is only a template: `expand.rs` replaces it with one for each matching instance type, capacity type and
+//! offering is only a template: `expand.rs` turns it into one for each matching instance type, capacity type and
 //! zone, once when the file is read, and again whenever prices change. The known types and their prices are in a
 //! *catalogue*.
 //!
@@ -12,6 +12,7 @@ pub(crate) mod architectures;
 mod checks;
 mod excluded;
 mod expand;
+mod expanded_pool;
 mod kubelet;
 mod labels;
 mod open_labels;
@@ -20,6 +21,7 @@ mod prices;
 mod value;
 
 pub use expand::{Expansion, Selected};
+pub use expanded_pool::ExpandedPool;
 pub(crate) use kubelet::KubeletSettings;
 pub(crate) use prices::DiscountRule;
 pub use prices::PriceConfig;
@@ -35,6 +37,7 @@ use ostler_catalogue::Requirement;
 use ostler_model::kube::ZONE;
 use pool_requirements::PoolRequirements;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The maximum number of pools with `requirements` in a workload. Each may expand to thousands of offerings.
 const MAX_POOLS: usize = 200;
@@ -60,6 +63,16 @@ pub(crate) fn expand(
     read_file: ReadFile<'_>,
 ) -> WorkloadConfig {
     let pools_cursor = cursor.key("pools");
+
+    // Count the pools first, so that too many are refused before any work is done on them.
+    let names = workload.offerings.iter().map(|pool_template| pool_template.offering.id.as_str());
+    let mut with_requirements = names.filter(|name| pools_cursor.key(name).key("requirements").is_set());
+    if let Some(name) = with_requirements.nth(MAX_POOLS) {
+        let message = format!("{pools_cursor} has more than {MAX_POOLS} pools with `requirements`");
+        pools_cursor.key(name).error(Code::OutOfRange, message, "");
+        return workload;
+    }
+
     let mut by_pool = BTreeMap::new();
     let mut catalogues = BTreeMap::new();
     for pool_template in &workload.offerings {
@@ -78,11 +91,6 @@ pub(crate) fn expand(
             cursor.file.error(Code::Conflict, requirements_cursor.key_location, message, hint);
             continue;
         };
-        if by_pool.len() == MAX_POOLS {
-            let message = format!("{pools_cursor} has more than {MAX_POOLS} pools with `requirements`");
-            pool_cursor.error(Code::OutOfRange, message, "");
-            return workload;
-        }
         checks::check_conflicts(&workload, &pool_cursor);
 
         // Load the price table of each provider only once.
@@ -107,7 +115,7 @@ pub(crate) fn expand(
         if !pool.is_followed {
             checks::check_requirements(&pool, &requirements_cursor, provider);
         }
-        by_pool.insert(pool_template.offering.id.clone(), pool);
+        by_pool.insert(pool_template.offering.id.clone(), Arc::new(pool));
     }
     if by_pool.is_empty() {
         return workload;
@@ -115,8 +123,8 @@ pub(crate) fn expand(
 
     // The workload's limits count sizes and prices, which are known only after the expansion.
     let workload = expand::expand_initially(workload, by_pool);
-    if workload.expansion.problems.is_empty() {
-        limits::check(&workload.policy, cursor, &workload.offerings);
+    if workload.expansion.problems.is_empty() && workload.policy.limits.is_some() {
+        limits::check(&workload.policy, cursor, &workload.extreme_offerings());
     }
     workload
 }

@@ -4,10 +4,10 @@
 //! Requirements on the instance type, zone and capacity type become a query of the catalogue, which holds the known
 //! types and their prices. A requirement on a custom label that lists a few values, such as `team In [red, blue]`,
 //! gives one *variant* of each offering per value. Any other requirement is passed on to Karpenter, and its label may
-//! be an [open label](open_labels), whose value is chosen by the pods that select it.
+//! be an [open label](super::open_labels), whose value is chosen by the pods that select it.
 
 use super::labels::{TypeLabels, ZONE_ID};
-use super::open_labels::{self, OpenLabels};
+use super::open_labels::OpenLabels;
 use crate::configuration::{OfferingConfig, WorkloadConfig};
 use crate::hash::launch_hash;
 use crate::providers::ProviderConfig;
@@ -51,8 +51,10 @@ pub(super) struct PoolRequirements {
     /// The requirements on other labels that cannot be expanded into variants. They are passed on to Karpenter, which
     /// can evaluate them.
     pub(super) passed_on: Vec<Requirement>,
-    /// Each combination of values of the custom labels gets its own offerings. The string is the suffix of their ids.
-    pub(super) variants: Vec<(String, Labels)>,
+    /// Each combination of values of the custom labels gets its own offerings.
+    pub(super) variants: Vec<Variant>,
+    /// The variant without custom labels, for offerings that no longer meet the requirements.
+    pub(super) no_variant: Variant,
     /// The custom labels whose values are chosen by pods.
     pub(super) open_labels: OpenLabels,
     /// Whether the pool is converted from a Karpenter NodePool whenever that changes (`follow_node_pools`).
@@ -63,6 +65,24 @@ pub(super) struct PoolRequirements {
     /// provider sets the *expected* ones by itself.
     type_labels: TypeLabels,
     launcher: Launcher,
+}
+
+/// One combination of the custom label values that the requirements of a pool list.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Variant {
+    /// What the variant adds to the id of an offering, such as `+red`.
+    pub(super) suffix: String,
+    pub(super) labels: Labels,
+    launch_hash: String,
+}
+
+impl Variant {
+    fn new(pool_template: &Offering, suffix: String, labels: Labels) -> Self {
+        // A machine is outdated if its launch hash differs from the offering's. The hash omits everything from the
+        // catalogue, because a change there must not make machines outdated.
+        let launch_hash = launch_hash(&json!([pool_template.launch_hash, labels]));
+        Self { suffix, labels, launch_hash }
+    }
 }
 
 /// What launches the machines of a pool. Each launcher needs different fields in the template of an offering.
@@ -152,7 +172,11 @@ impl PoolRequirements {
             catalogue,
             undecided,
             passed_on,
-            variants,
+            variants: variants
+                .into_iter()
+                .map(|(suffix, labels)| Variant::new(&pool_template.offering, suffix, labels))
+                .collect(),
+            no_variant: Variant::new(&pool_template.offering, String::new(), Labels::new()),
             open_labels,
             is_followed,
             time_slices,
@@ -226,12 +250,11 @@ impl PoolRequirements {
     pub(super) fn base_offering(
         &self,
         pool: &Arc<Pool>,
-        pool_template: &OfferingConfig,
+        pool_template: &Offering,
         priced_type: &PricedType,
         device_classes: &DeviceClasses,
-    ) -> OfferingConfig {
-        let mut config = pool_template.clone();
-        let offering = &mut config.offering;
+    ) -> Offering {
+        let mut offering = pool_template.clone();
         offering.instance_type.clone_from(&priced_type.identity.instance_type);
         offering.resources = priced_type.resources.clone();
         // An offering's own labels are requested at launch.
@@ -244,8 +267,8 @@ impl PoolRequirements {
         // Only Kubernetes offerings have a node template. For Ray and Polars, the pool's own `resources` take
         // precedence.
         let Some(node) = &mut offering.node else {
-            offering.resources.overwrite(&pool_template.offering.resources);
-            return config;
+            offering.resources.overwrite(&pool_template.resources);
+            return offering;
         };
 
         // The labels that the provider sets by itself are not requested, and only tell the planner what the node will
@@ -259,15 +282,11 @@ impl PoolRequirements {
         // The pool's limits count the whole machine, before the kubelet's reservations. A limit on `nodes` needs one
         // unit of that pseudo-resource in the capacity.
         offering.capacity = priced_type.machine.capacity();
-        crate::kubernetes::add_nodes_pseudo_resource(offering);
-        // Open labels have their default values here. `with_open_labels` makes copies for the values that pods select.
+        crate::kubernetes::add_nodes_pseudo_resource(&mut offering);
+        // Open labels have their default values here. The values that pods select get offerings of their own.
         offering.labels.extend(self.open_labels.defaults());
-        offering.resources.overwrite(&self.extended_resources(
-            priced_type,
-            device_classes,
-            &pool_template.offering,
-        ));
-        config
+        offering.resources.overwrite(&self.extended_resources(priced_type, device_classes, pool_template));
+        offering
     }
 
     /// The resources that drivers in the cluster advertise for the hardware, except for those that the pool's own
@@ -301,80 +320,68 @@ impl PoolRequirements {
             .collect()
     }
 
-    /// Builds the offering for one zone, capacity type and variant. `base` is what all offerings of its instance type
-    /// share.
+    /// Builds the offering for one zone, capacity type and variant, except for its id. `base` is what all offerings of
+    /// its instance type share.
     pub(super) fn build_offering(
         &self,
-        base: &OfferingConfig,
-        id: OfferingId,
+        base: &Offering,
         priced_type: &PricedType,
-        variant_labels: &Labels,
-        provider_data: &Prices,
+        variant: &Variant,
         class: &NodeClass,
-    ) -> OfferingConfig {
-        let mut config = base.clone();
-        self.fill_template(&mut config.template, &priced_type.identity, provider_data);
-
-        // A machine is outdated if its launch hash differs from the offering's. The hash omits everything from the
-        // catalogue, because a change there must not make machines outdated.
-        let offering = &mut config.offering;
-        offering.launch_hash = launch_hash(&json!([offering.launch_hash, variant_labels]));
-        offering.labels.extend(
-            variant_labels.clone().into_iter().chain(self.zone_and_capacity_labels(&priced_type.identity)),
-        );
+    ) -> Offering {
+        let Identity { capacity, zone, .. } = &priced_type.identity;
+        let mut offering = base.clone();
+        offering.launch_hash.clone_from(&variant.launch_hash);
         offering.price = priced_type.priced.price;
-
+        offering.capacity_type = Some(capacity.name().into());
         // The planner tries an offering last while the provider reports no capacity for it.
         offering.is_sold_out = !priced_type.is_sold;
-        offering.capacity_type = Some(priced_type.identity.capacity.name().into());
 
-        // The rest applies only to Kubernetes. The pool's `interruption_rate` counts only for its spot offerings.
-        let Some(node) = &mut offering.node else { return with_id(config, id) };
-        if priced_type.identity.capacity != CapacityType::Spot {
-            node.terms.interruption_rate = 0;
+        offering.labels.extend(variant.labels.clone());
+        if !zone.is_empty() {
+            offering.labels.insert(ZONE.into(), zone.as_str().into());
         }
-        if let Some(zone_id) = class.zone_ids.get(&priced_type.identity.zone) {
-            node.provider_labels.insert(ZONE_ID.into(), zone_id.as_str().into());
-        }
-        with_id(config, id)
-    }
-
-    /// A copy of an offering with Elastic Fabric Adapters. `None` if its instance type has none, its launcher cannot
-    /// request them, or it already has them. The copy costs 0.000001 more per hour (the smallest step of a price), so
-    /// that it is chosen only for pods that request them.
-    pub(super) fn with_efa(
-        &self,
-        plain: &OfferingConfig,
-        priced_type: &PricedType,
-    ) -> Option<OfferingConfig> {
-        let efas = Quantity::units(priced_type.machine.efas().into());
-        // Only Kubernetes nodes can have them, and the `aws` provider cannot request them.
-        let can_request = self.query.shape != ResourceModel::Worker && !self.launcher.is_ec2();
-        if efas.is_zero() || !can_request || plain.offering.resources.0.contains_key(EFA) {
-            return None;
-        }
-
-        let mut config = plain.clone();
-        config.offering.price.0 = plain.offering.price.0.saturating_add(1);
-        config.offering.resources.0.insert(EFA.into(), efas);
-        config.offering.capacity.0.insert(EFA.into(), efas);
-        Some(with_id(config, OfferingId::new(format!("{}+efa", plain.offering.id))))
-    }
-
-    /// The labels for the zone and the capacity type of an offering.
-    fn zone_and_capacity_labels(&self, Identity { capacity, zone, .. }: &Identity) -> Labels {
-        let mut labels = Labels::new();
-        labels.insert(ZONE.into(), zone.as_str().into());
         // Without Karpenter, nothing sets the capacity type label on a node.
         if !self.launcher.is_ec2() {
-            labels.insert(CAPACITY_TYPE.into(), capacity.name().into());
+            offering.labels.insert(CAPACITY_TYPE.into(), capacity.name().into());
         }
-        labels.retain(|_, value| !value.is_empty());
-        labels
+
+        // The rest applies only to Kubernetes. The pool's `interruption_rate` counts only for its spot offerings.
+        let Some(node) = &mut offering.node else { return offering };
+        if *capacity != CapacityType::Spot {
+            node.terms.interruption_rate = 0;
+        }
+        if let Some(zone_id) = class.zone_ids.get(zone) {
+            node.provider_labels.insert(ZONE_ID.into(), zone_id.as_str().into());
+        }
+        offering
+    }
+
+    /// How many Elastic Fabric Adapters a launch of this type can request. `None` if the type has none, the launcher
+    /// cannot request them, or the pool already declares them.
+    pub(super) fn requestable_efas(&self, priced_type: &PricedType) -> Option<Quantity> {
+        let efas = priced_type.machine.efas();
+        if efas == 0 || !self.can_request_efas() || priced_type.resources.0.contains_key(EFA) {
+            return None;
+        }
+        Some(Quantity::units(efas.into()))
+    }
+
+    /// Only Kubernetes nodes can have Elastic Fabric Adapters, and the `aws` provider cannot request them.
+    fn can_request_efas(&self) -> bool {
+        self.query.shape != ResourceModel::Worker && !self.launcher.is_ec2()
+    }
+
+    /// Whether an instance type gets offerings with the same suffixes in both pools, apart from those of open labels.
+    pub(super) fn has_same_suffixes(&self, other: &Self) -> bool {
+        let suffixes = self.variants.iter().map(|variant| &variant.suffix);
+        suffixes.eq(other.variants.iter().map(|variant| &variant.suffix))
+            && self.query.shape == other.query.shape
+            && self.can_request_efas() == other.can_request_efas()
     }
 
     /// Adds to the template what the provider needs for a launch, besides the offering's labels and instance type.
-    fn fill_template(&self, template: &mut Json, identity: &Identity, provider_data: &Prices) {
+    pub(super) fn fill_template(&self, template: &mut Json, identity: &Identity, provider_data: &Prices) {
         if !template.is_object() {
             *template = json!({});
         }
@@ -458,15 +465,6 @@ impl Launcher {
     }
 }
 
-/// A copy of an offering with these values of open labels. It costs 0.000001 more per hour (the smallest step of a
-/// price), so that it is chosen only for pods that select them.
-pub(super) fn with_open_labels(plain: &OfferingConfig, labels: &Labels) -> OfferingConfig {
-    let mut config = plain.clone();
-    config.offering.price.0 = plain.offering.price.0.saturating_add(1);
-    config.offering.labels.extend(labels.clone());
-    with_id(config, OfferingId::new(format!("{}{}", plain.offering.id, open_labels::id_suffix(labels))))
-}
-
 /// Whether a label is the user's own, as opposed to one that a cloud or the kubelet sets.
 fn is_custom_label(key: &str) -> bool {
     let kubelet_prefixes =
@@ -475,14 +473,13 @@ fn is_custom_label(key: &str) -> bool {
 }
 
 /// Sets the id of an offering, and the node label that repeats it.
-fn with_id(mut config: OfferingConfig, id: OfferingId) -> OfferingConfig {
-    if let Some(node) = &mut config.offering.node
+pub(super) fn set_id(offering: &mut Offering, id: OfferingId) {
+    if let Some(node) = &mut offering.node
         && node.provider_labels.contains_key(OSTLER_POOL_LABEL)
     {
         node.provider_labels.insert(OSTLER_POOL_LABEL.into(), label_value(id.as_str()).into());
     }
-    config.offering.id = id;
-    config
+    offering.id = id;
 }
 
 /// Whether the value of a label follows from an offering's instance type, zone or capacity type.

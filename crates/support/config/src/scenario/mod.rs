@@ -220,7 +220,8 @@ fn build_workloads(
             }
             Workload::Ray(settings) => ray::build_workload(id, settings, &cursor, providers),
         };
-        workloads.push(requirements::expand(workload, &cursor, providers, &providers_cursor, &read_file));
+        let workload = requirements::expand(workload, &cursor, providers, &providers_cursor, &read_file);
+        workloads.push(workload.with_all_offerings());
     }
     workloads
 }

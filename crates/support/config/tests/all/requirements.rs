@@ -25,6 +25,7 @@ fn workload(kind: &str, pool: &str, provider: &str) -> WorkloadConfig {
         .configuration
         .workloads
         .remove(0)
+        .with_all_offerings()
 }
 
 fn pools(workload: &WorkloadConfig) -> impl Iterator<Item = &Offering> {
@@ -34,7 +35,9 @@ fn pools(workload: &WorkloadConfig) -> impl Iterator<Item = &Offering> {
 fn at_prices(workload: &WorkloadConfig, prices: Prices, keep: &[&str]) -> WorkloadConfig {
     let mut live = LiveSource::default();
     live.update(Ok(prices), Timestamp(1));
-    workload.expanded(&[("c".into(), live)].into(), &keep.iter().map(|&id| id.into()).collect())
+    workload
+        .expanded(&[("c".into(), live)].into(), &keep.iter().map(|&id| id.into()).collect())
+        .with_all_offerings()
 }
 
 #[test]
@@ -224,9 +227,13 @@ fn the_zones_of_the_node_class_come_before_those_of_the_cluster() {
     };
     let node_classes = [(written.offerings[0].template["node_class"].to_string(), class)].into();
     let live = [("c".into(), LiveSource { node_classes, ..LiveSource::default() })].into();
-    assert_eq!(ids(&written.expanded(&live, &BTreeSet::new())), ["p/m7i.large-on-demand-a"]);
+    assert_eq!(
+        ids(&written.expanded(&live, &BTreeSet::new()).with_all_offerings()),
+        ["p/m7i.large-on-demand-a"]
+    );
 
-    let with_older_node = written.expanded(&live, &["p/m7i.large-on-demand".into()].into());
+    let with_older_node =
+        written.expanded(&live, &["p/m7i.large-on-demand".into()].into()).with_all_offerings();
     assert_eq!(with_older_node.offerings[0], written.offerings[0]);
 }
 
@@ -235,7 +242,7 @@ fn the_zones_of_the_cluster_are_offered_beside_the_choice_of_karpenter() {
     let mut written = on_cloud("karpenter.azure.com", "", "Standard_D4s_v5 4 16Gi 0.23");
     written.expansion.selected.zones.insert("westeurope-2".to_owned());
 
-    let expanded = written.expanded(&BTreeMap::new(), &BTreeSet::new());
+    let expanded = written.expanded(&BTreeMap::new(), &BTreeSet::new()).with_all_offerings();
     assert_eq!(ids(&expanded), ["p/Standard_D4s_v5-on-demand", "p/Standard_D4s_v5-on-demand-westeurope-2"]);
     assert!(expanded.offerings[0].offering.price < expanded.offerings[1].offering.price);
 }
@@ -345,4 +352,31 @@ fn a_single_spot_market_is_a_warning() {
     };
     assert_eq!(warnings("m5.large"), ["OSTLER-C046"]);
     assert_eq!(warnings("m5.large, m6a.large, m6i.large"), [""; 0]);
+}
+
+/// A Kubernetes workload with these settings, and this many pools that allow the family m7i.
+fn with_pools(count: usize, settings: &str, pool_settings: &str) -> String {
+    let pool = |number| format!("p{number}: {{provider: c, max: 9, {pool_settings} requirements: [{M7I}]}}");
+    let pools = Vec::from_iter((0..count).map(pool)).join(", ");
+    format!(
+        "workloads: {{w: {{kind: kubernetes, {settings} pools: {{{pools}}}}}}}\nproviders: {{c: {{type: kwok}}}}"
+    )
+}
+
+#[test]
+fn too_many_pools_are_refused_before_any_is_expanded() {
+    assert!(general(&with_pools(200, "", "")).is_ok());
+
+    // The reservation leaves no instance type, which only an expansion would find.
+    let errors =
+        general(&with_pools(201, "", "kubelet: {kube_reserved: {memory: 900Ti}},")).expect_err("too many");
+    let messages = Vec::from_iter(errors.all.iter().map(|error| error.message.as_str()));
+    assert_eq!(messages, ["`workloads.w.pools` has more than 200 pools with `requirements`"]);
+}
+
+#[test]
+fn the_workloads_limits_must_hold_the_minimum_in_the_smallest_type() {
+    assert!(general(&with_pools(1, "limits: {resources: {cpu: 4}},", "min: 2,")).is_ok());
+    let errors = general(&with_pools(1, "limits: {resources: {cpu: 3}},", "min: 2,")).expect_err("too low");
+    assert!(errors.to_string().contains("is too low for the `min` of the pools"), "{errors}");
 }

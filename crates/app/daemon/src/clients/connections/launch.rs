@@ -62,7 +62,7 @@ impl Connections {
         offering: &OfferingId,
     ) -> Option<LaunchContext> {
         let inner = self.inner.lock();
-        let config = inner.offering(workload, offering)?.clone();
+        let config = inner.offering(workload, offering)?;
         let provider = inner.providers.get(&config.offering.pool.provider)?.clone();
         let client = inner.workloads.get(workload)?;
 

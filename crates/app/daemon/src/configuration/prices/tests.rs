@@ -85,10 +85,7 @@ async fn slow_prices_do_not_hide_the_node_class_from_the_first_plan() {
     let connections = Arc::new(connections.expect("connections"));
     let offers = |family: &str| {
         let config = connections.config().expect("a configuration");
-        config.workloads[0]
-            .offerings
-            .iter()
-            .any(|configured| configured.offering.id.as_str().contains(family))
+        config.workloads[0].all_offerings().any(|offering| offering.id.as_str().contains(family))
     };
     assert!(offers("m6g"));
 

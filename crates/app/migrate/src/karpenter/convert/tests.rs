@@ -105,7 +105,7 @@ fn convert(objects: &[Value], types: &str) -> (Converted, WorkloadConfig) {
     let loaded =
         ostler_config::load(&converted.text, Path::new("ostler.yaml"), &|_| None, &read, &Default::default());
     let mut loaded = loaded.unwrap_or_else(|mistakes| panic!("{mistakes}\n{}", converted.text));
-    (converted, loaded.configuration.workloads.remove(0))
+    (converted, loaded.configuration.workloads.remove(0).with_all_offerings())
 }
 
 fn pools(object: Value, types: &str) -> (Vec<Offering>, String) {

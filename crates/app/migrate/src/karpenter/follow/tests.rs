@@ -101,7 +101,7 @@ fn the_offerings_and_budgets_are_those_of_a_converted_file() {
     let (converted, followed) = (load(&text).unwrap().workloads.remove(0), workload(&file(""), &node_pools));
 
     let essence = |workload: &WorkloadConfig| -> Vec<_> {
-        let all = workload.offerings.iter().map(|one| one.offering.clone());
+        let all = workload.all_offerings();
         all.map(|one| (one.id, one.labels, one.resources, one.price, one.pool.limits.clone())).collect()
     };
     assert_eq!(essence(&followed), essence(&converted));
@@ -231,7 +231,8 @@ fn only_an_edit_of_the_template_renews_nodes() {
 fn offerings_with_machines_stay_under_a_limit_of_zero() {
     let old = "general/m7i.large-on-demand".into();
     let edited = workload(&file(""), &[node_pool("general", "c7i.large")])
-        .expanded(&Default::default(), &BTreeSet::from([old]));
+        .expanded(&Default::default(), &BTreeSet::from([old]))
+        .with_all_offerings();
 
     let is_forbidden = |one: &Offering| one.pool.limits.iter().any(|(name, most)| one.capacity(name) > most);
     let all = edited.offerings.iter().map(|one| (&*one.offering.instance_type, is_forbidden(&one.offering)));
