@@ -2,6 +2,8 @@
 //! Ostler only observes a cluster that another autoscaler scales, a background task repeats the estimate, and `ostler
 //! status` and the metrics show the results.
 
+mod offerings;
+
 use crate::clock::now;
 use crate::commands::pricing::Pricing;
 use crate::error::DaemonError;
@@ -49,9 +51,9 @@ pub(crate) fn estimate_input(
 ) -> SavingsInput {
     SavingsInput {
         now: now(),
+        offerings: offerings::for_estimate(config, &cluster),
         cluster,
         policy: config.policy.clone(),
-        offerings: config.all_offerings().collect(),
         members: BTreeMap::new(),
         is_converted: false,
     }

@@ -48,7 +48,12 @@ fn observe(engine: &mut Engine, seconds: u64) -> Vec<&'static str> {
 fn searching_engine() -> Engine {
     let policy =
         Policy { workload: WorkloadPolicy::Kubernetes(KubePolicy::default().into()), ..Policy::default() };
-    let setup = WorkloadSetup { workload: "cluster".into(), policy, offerings: Vec::new(), sources: Default::default() };
+    let setup = WorkloadSetup {
+        workload: "cluster".into(),
+        policy,
+        offerings: Vec::new(),
+        sources: Default::default(),
+    };
     let mut engine = Engine::new();
     handle(&mut engine, 1, Input::Configured(vec![setup]));
     assert_eq!(observe(&mut engine, 1), ["plan", "search"]);

@@ -76,6 +76,7 @@ impl Daemon {
             reports: Vec::new(),
             instances: self.records.clone(),
             memory: Default::default(),
+            last_search: None,
         };
 
         let built = Arc::new(Mutex::new(Vec::new()));
