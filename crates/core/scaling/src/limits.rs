@@ -30,7 +30,9 @@ pub struct WeightedLimit {
     pub limit: LimitKind,
     /// The amount that the counted machines leave. It is negative if they exceed the limit.
     pub remaining: i128,
-    /// For each offering, the amount that one machine uses. Offerings beyond the end of the list use none.
+    /// The offering with which `per_machine` begins. A pool's limit thus takes no memory for the other pools.
+    pub first_offering: OfferingIx,
+    /// The amount that one machine uses, for each offering from `first_offering` on. All other offerings use none.
     pub per_machine: Arc<[i128]>,
 }
 
@@ -172,6 +174,7 @@ impl LaunchLimits {
     /// The limits for these offerings only, which are renumbered by their position in the slice.
     pub(crate) fn select_offerings(&self, offerings: &[OfferingIx]) -> Self {
         let select = |limit: &WeightedLimit| WeightedLimit {
+            first_offering: OfferingIx(0),
             per_machine: offerings.iter().map(|&offering| limit.weight(offering)).collect(),
             ..limit.clone()
         };
@@ -347,9 +350,12 @@ impl LaunchLimits {
 
 impl WeightedLimit {
     /// How many more machines of the offering this limit allows. It is `u64::MAX` if they use none of it.
+    #[inline]
     pub fn machines_allowed(&self, offering: OfferingIx) -> u64 {
-        let machines = self.remaining.max(0).checked_div(self.weight(offering));
-        machines.and_then(|machines| u64::try_from(machines).ok()).unwrap_or(u64::MAX)
+        match self.weight(offering) {
+            0 => u64::MAX,
+            weight => u64::try_from(self.remaining.max(0) / weight).unwrap_or(u64::MAX),
+        }
     }
 
     /// The fraction of the remaining amount that one machine of the offering uses, in millionths.
@@ -359,12 +365,17 @@ impl WeightedLimit {
 
     /// Counts machines of the offering toward this limit. A negative number releases them.
     pub(crate) fn reserve(&mut self, offering: OfferingIx, machines: i128) {
-        self.remaining = self.remaining.saturating_sub(self.weight(offering).saturating_mul(machines));
+        let weight = self.weight(offering);
+        if weight != 0 {
+            self.remaining = self.remaining.saturating_sub(weight.saturating_mul(machines));
+        }
     }
 
     /// The amount that one machine of the offering uses.
+    #[inline]
     fn weight(&self, offering: OfferingIx) -> i128 {
-        self.per_machine.get(offering.0).copied().unwrap_or(0)
+        let position = offering.0.checked_sub(self.first_offering.0);
+        position.and_then(|position| self.per_machine.get(position)).copied().unwrap_or(0)
     }
 }
 

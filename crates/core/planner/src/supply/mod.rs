@@ -18,6 +18,7 @@ use crate::memory::Memory;
 use crate::memory::former_offerings::FormerOffering;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::ops::Range;
 use ostler_lifecycle::Instance;
 use ostler_model::totals::MACHINES;
 use ostler_model::{
@@ -43,6 +44,12 @@ pub(crate) fn weighted_limits<'i>(
     }
 
     let machine_counts = count_by_offering(offerings, former, instances);
+    let all: Vec<&Offering> = with_former(offerings, former).collect();
+    let mut span_by_pool: BTreeMap<&str, Range<usize>> = BTreeMap::new();
+    for (index, offering) in all.iter().enumerate() {
+        span_by_pool.entry(offering.pool.name.as_str()).or_insert(index..index).end = index + 1;
+    }
+
     let mut weighted = Vec::with_capacity(limits.len());
     for (limit, maximum) in limits {
         let mut remaining = maximum;
@@ -50,9 +57,15 @@ pub(crate) fn weighted_limits<'i>(
             let used = usage_per_machine(&limit, offering).saturating_mul(count.into());
             remaining = remaining.saturating_sub(used);
         }
-        let per_machine =
-            with_former(offerings, former).map(|offering| usage_per_machine(&limit, offering)).collect();
-        weighted.push(WeightedLimit { remaining, per_machine, limit });
+
+        // A pool's limit needs the amounts only from the first to the last offering of that pool.
+        let span = match &limit {
+            LimitKind::OfPool { pool, .. } => span_by_pool[&**pool].clone(),
+            _ => 0..all.len(),
+        };
+        let first_offering = OfferingIx(span.start);
+        let per_machine = all[span].iter().map(|offering| usage_per_machine(&limit, offering)).collect();
+        weighted.push(WeightedLimit { limit, remaining, first_offering, per_machine });
     }
     weighted
 }

@@ -3,8 +3,8 @@
 
 use crate::ray_brute_force::{pool, resources};
 use ostler_model::{
-    Bundle, ExplicitRequest, Gang, LimitKind, Millis, NodeKind, Offering, Price, Quantity, Resources, Shape,
-    Strategy,
+    Bundle, ExplicitRequest, Gang, LimitKind, Millis, NodeKind, Offering, OfferingIx, Price, Quantity,
+    Resources, Shape, Strategy,
 };
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::limits::WeightedLimit;
@@ -117,7 +117,12 @@ fn planted(seed: u64) -> ScalingInput {
         };
         let left = fleet.iter().map(takes).sum::<i128>() - existing.iter().map(takes).sum::<i128>();
         let each = problem.offerings.iter().map(|option| takes(&option.offering)).collect();
-        problem.weighted_limits.push(WeightedLimit { limit, remaining: left, per_machine: each });
+        problem.weighted_limits.push(WeightedLimit {
+            limit,
+            remaining: left,
+            first_offering: OfferingIx(0),
+            per_machine: each,
+        });
     }
     problem
 }

@@ -8,8 +8,9 @@
 //! single good node is enough to correct a pessimistic prediction.
 
 use crate::attempts::attributes::{Attribute, Attributes};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::{Offering, Quantity, Resources};
+use ostler_model::{Offering, PoolName, Quantity, Resources};
 
 /// The attributes that a sample must share with an offering, from the closest match to the loosest. The last level
 /// accepts any offering of the pool. `Platform` is the architecture and the capacity type together.
@@ -23,8 +24,9 @@ struct Sample<'a, T> {
     observed: T,
 }
 
-/// Observations of nodes, one for each offering, the newest first. `T` is the observed data, such as the resources.
-pub(crate) struct Samples<'a, T>(Vec<Sample<'a, T>>);
+/// Observations of nodes, by pool: one for each offering, the newest first. `T` is the observed data, such as the
+/// resources.
+pub(crate) struct Samples<'a, T>(BTreeMap<&'a PoolName, Vec<Sample<'a, T>>>);
 
 /// Ranks the candidates for a trial launch, a single machine that tests the predictions. The lowest rank wins, and the
 /// fields are compared in order: avoid the price of accelerators, and then prefer what has not been sampled yet.
@@ -39,11 +41,12 @@ pub(crate) struct TrialLaunchRank {
 impl<'a, T> Samples<'a, T> {
     pub(crate) fn new(newest_first: impl Iterator<Item = (&'a Offering, T)>) -> Self {
         // A plain pool is configured as a single kind of machine, so there is no other offering to predict.
-        let samples =
-            newest_first.filter(|(offering, _)| !offering.pool.is_plain()).map(|(offering, observed)| {
-                Sample { offering, attributes: Attributes::from_offering(offering), observed }
-            });
-        Self(samples.collect())
+        let mut by_pool: BTreeMap<&PoolName, Vec<_>> = BTreeMap::new();
+        for (offering, observed) in newest_first.filter(|(offering, _)| !offering.pool.is_plain()) {
+            let sample = Sample { offering, attributes: Attributes::from_offering(offering), observed };
+            by_pool.entry(&offering.pool.name).or_default().push(sample);
+        }
+        Self(by_pool)
     }
 
     /// Up to two observations from which the nodes of `offering` can be predicted.
@@ -75,7 +78,7 @@ impl<'a, T> Samples<'a, T> {
     }
 
     fn of_same_pool(&self, offering: &Offering) -> impl Iterator<Item = &Sample<'a, T>> {
-        self.0.iter().filter(|sample| sample.offering.pool.name == offering.pool.name)
+        self.0.get(&offering.pool.name).into_iter().flatten()
     }
 
     fn of_same_type(&self, offering: &Offering) -> impl Iterator<Item = &Sample<'a, T>> {

@@ -2,7 +2,7 @@
 
 use super::check;
 use expect_test::expect;
-use ostler_model::LimitKind;
+use ostler_model::{LimitKind, OfferingIx};
 use ostler_scaling::kubernetes::decide;
 use ostler_scaling::limits::WeightedLimit;
 
@@ -30,8 +30,12 @@ fn a_request_above_a_spending_limit_gets_no_node() {
     );
     let launched = |left: i128| {
         let mut problem = world.problem();
-        problem.weighted_limits =
-            vec![WeightedLimit { limit: LimitKind::PerHour, remaining: left, per_machine: [1, 1].into() }];
+        problem.weighted_limits = vec![WeightedLimit {
+            limit: LimitKind::PerHour,
+            remaining: left,
+            first_offering: OfferingIx(0),
+            per_machine: [1, 1].into(),
+        }];
         decide(&problem).launches.iter().map(|launch| launch.count).sum::<u64>()
     };
     assert_eq!((launched(3), launched(4)), (0, 4));
