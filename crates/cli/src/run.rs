@@ -188,6 +188,7 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
     };
     let store_path = store_config.path.clone();
     let lease_duration = ostler_daemon::store_lease_duration(&store_config, &leases);
+    let clients = Arc::new(ClientFactory::default());
     let acquire_store = async {
         let mut store = ostler_daemon::open_store(&store_config).await.map_err(CliError::daemon)?;
         let acquired = ostler_daemon::acquire_store(&mut *store, lease_duration).await;
@@ -201,8 +202,9 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
         let (store, term) =
             validate_or_release(store, term, &store_config, &configuration, claimant.as_ref())?;
         // Read Karpenter's NodePools only now, because a standby may have waited for weeks.
-        let (configuration, reloads) =
-            ostler_daemon::follow_node_pools(configuration, reloads).await.map_err(CliError::daemon)?;
+        let (configuration, reloads) = ostler_daemon::follow_node_pools(configuration, reloads, &clients)
+            .await
+            .map_err(CliError::daemon)?;
         Ok::<_, CliError>((store, term, configuration, reloads))
     };
     let (store, term, configuration, reloads) = tokio::select! {
@@ -210,9 +212,7 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
         () = &mut shutdown => return Ok(Exit::Success),
     };
 
-    let connections = Arc::new(
-        Connections::new(Arc::new(ClientFactory::default()), configuration).map_err(CliError::daemon)?,
-    );
+    let connections = Arc::new(Connections::new(clients, configuration).map_err(CliError::daemon)?);
     // Tag the existing Ray workers that Ostler is to manage, before the first plan.
     let takeover = ostler_daemon::Takeover::begin(connections.clone(), &*store, take_over)
         .await

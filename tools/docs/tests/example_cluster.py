@@ -105,11 +105,12 @@ class ApiServer(ThreadingHTTPServer):
 
     def watch(self, plural: str, query: dict[str, str]) -> Iterator[Object]:
         position = int(query.get("resourceVersion") or 0)
+        ends_at = time.monotonic() + int(query.get("timeoutSeconds", 1800))
         while True:
             with self.changed:
-                while position >= len(self.events) and not self.is_closed:
-                    self.changed.wait()
-                if self.is_closed:
+                while position >= len(self.events) and not self.is_closed and time.monotonic() < ends_at:
+                    self.changed.wait(ends_at - time.monotonic())
+                if self.is_closed or position >= len(self.events):
                     return
                 kind, event = self.events[position]
             position += 1

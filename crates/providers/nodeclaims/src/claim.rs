@@ -12,7 +12,9 @@ use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
 use ostler_config::NodeClaimsTemplate;
-use ostler_kube_client::{MACHINE_ANNOTATION, condition, created_at, is_label_value, label_value};
+use ostler_kube_client::{
+    MACHINE_ANNOTATION, SITE_LABEL, condition, created_at, is_label_value, label_value,
+};
 use ostler_model::kube::{ARCH, EFA, HOSTNAME, INSTANCE_TYPE, NODE_POOL, OS, Taint, ZONE};
 use ostler_model::{CloudId, CloudInstance, CloudPhase, LaunchToken, OfferingId, TerminationNotice};
 use ostler_provider::{LaunchSpec, OpenLaunch, ProviderError, tags};
@@ -27,7 +29,7 @@ pub const AZURE_GROUP: &str = "karpenter.azure.com";
 /// The annotation with the instance type of the requested offering. The cloud may launch an alternative type.
 pub const REQUESTED_TYPE: &str = "ostler.dev/asked-for";
 /// The annotation with the time at which Karpenter terminates the machine, whatever still runs on it.
-const TERMINATION_TIMESTAMP: &str = "karpenter.sh/nodeclaim-termination-timestamp";
+pub(crate) const TERMINATION_TIMESTAMP: &str = "karpenter.sh/nodeclaim-termination-timestamp";
 
 /// The well-known Kubernetes labels that describe the machine. Other labels in the Kubernetes domains, such as a node's
 /// role, are set by the user.
@@ -49,6 +51,11 @@ const MACHINE_LABELS: [&str; 12] = [
 /// The API resource of NodeClaims.
 pub fn api_resource() -> ApiResource {
     ApiResource::from_gvk(&GroupVersionKind::gvk("karpenter.sh", "v1", "NodeClaim"))
+}
+
+/// Whether the claim has the label of this installation of Ostler.
+pub fn belongs_to_site(claim: &DynamicObject, site: &str) -> bool {
+    claim.labels().get(SITE_LABEL).is_some_and(|label| label == site)
 }
 
 /// Builds the claim of a launch. Karpenter copies the claim's labels, annotations and taints to the node.
@@ -196,11 +203,11 @@ pub(crate) fn open_launch(site: &str, claim: &DynamicObject) -> Option<OpenLaunc
 }
 
 /// A warning about claims on Azure that were created without the NodePool label.
-pub(crate) fn azure_label_warning(claims: &[DynamicObject]) -> Option<String> {
-    let is_unlisted = |claim: &&DynamicObject| {
+pub(crate) fn azure_label_warning(claims: &[&DynamicObject]) -> Option<String> {
+    let is_unlisted = |claim: &DynamicObject| {
         claim.data["spec"]["nodeClassRef"]["group"] == AZURE_GROUP && !claim.labels().contains_key(NODE_POOL)
     };
-    let count = claims.iter().filter(is_unlisted).count();
+    let count = claims.iter().filter(|claim| is_unlisted(claim)).count();
     (count > 0).then(|| {
         format!(
             "Karpenter deletes {count} of Ostler's nodes as soon as they are not ready, because their NodeClaims lack the label \
@@ -394,10 +401,10 @@ mod tests {
     fn claims_on_azure_have_the_label_by_which_machines_are_listed() {
         let class = json!({"group": AZURE_GROUP, "kind": "AKSNodeClass", "name": "default"});
         let spec = LaunchSpec { template: json!({"node_class": class}), ..spec("Standard_D4s_v5") };
-        let mut made = [build_claim("cloud", "i-1-1", &spec, &"i-1.1".into()).expect("a good template")];
-        assert_eq!(azure_label_warning(&made), None);
-        made[0].labels_mut().remove("karpenter.sh/nodepool").expect("it has the label");
-        assert!(azure_label_warning(&made).is_some_and(|warning| warning.contains("deletes 1 of")));
+        let mut made = build_claim("cloud", "i-1-1", &spec, &"i-1.1".into()).expect("a good template");
+        assert_eq!(azure_label_warning(&[&made]), None);
+        made.labels_mut().remove("karpenter.sh/nodepool").expect("it has the label");
+        assert!(azure_label_warning(&[&made]).is_some_and(|warning| warning.contains("deletes 1 of")));
     }
 
     #[test]

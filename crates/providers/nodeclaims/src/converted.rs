@@ -8,15 +8,15 @@
 //! to zero, and with `--in-place` "adopts" its nodes by adding Ostler's labels. A pool's "origin" names the NodePool
 //! from which it was converted. A "static" NodePool has a fixed number of `replicas`.
 
-use crate::claim::api_resource;
+use crate::cache::KarpenterCache;
 use crate::origin::{self, NodePools};
 use crate::renewal::{Drifts, NODE_POOL_DRIFTED, drift, is_cloud_drift};
 use crate::template::Template;
 use crate::{node_class, node_pool};
-use kube::api::{Api, DynamicObject, ListParams};
+use kube::api::DynamicObject;
 use kube::{Client, ResourceExt};
 use ostler_config::NodePoolOrigin;
-use ostler_kube_client::{Condition, SITE_LABEL, for_each_object, now, status_code};
+use ostler_kube_client::{Condition, now, status_code};
 use ostler_model::kube::{CONVERTED_FROM, NODE_POOL};
 use ostler_model::{Access, PoolName, WorkloadId, pluralize};
 use ostler_provider::{Listing, ServedPool, WithheldLabels};
@@ -80,13 +80,16 @@ impl ConvertedPools {
             .collect()
     }
 
-    /// Reads the NodePools, and adds outdated machines, suspended pools and warnings to the listing.
+    /// Reads the NodePools, and adds outdated machines, suspended pools and warnings to the listing. `claims` are
+    /// those of this site, and `unadopted` those that belong to no Ostler.
     pub(crate) async fn update_listing(
         &self,
         client: &Client,
-        claims: &[DynamicObject],
+        cache: &KarpenterCache,
+        claims: &[&DynamicObject],
+        unadopted: &[&DynamicObject],
         listing: &mut Listing,
-    ) -> Result<(), kube::Error> {
+    ) -> Result<(), Arc<kube::Error>> {
         let templates = self.templates.lock().clone();
         let labelled = claims.iter().filter_map(|claim| claim.labels().get(CONVERTED_FROM));
         let node_pools_with_ostler_nodes: BTreeSet<&str> = labelled.map(String::as_str).collect();
@@ -95,7 +98,9 @@ impl ConvertedPools {
         }
 
         // Drift is reported on the claims, so it is handled even if the NodePools cannot be listed.
-        let node_pools = NodePools::read(client).await;
+        let node_pools = cache.node_pools.read().await;
+        let node_pools =
+            node_pools.map(|pools| NodePools(pools.into_iter().map(Arc::unwrap_or_clone).collect()));
         for (key, template) in templates.iter() {
             self.mark_drifted(client, key, template, node_pools.as_ref().ok(), claims, listing).await;
         }
@@ -120,7 +125,7 @@ impl ConvertedPools {
 
         // Suspend the pool of a static NodePool while Karpenter runs its replicas.
         for &(key, origin) in &origins {
-            if runs_static_nodes(client, &node_pools, &origin.name).await? {
+            if runs_static_nodes(&node_pools, &origin.name, unadopted) {
                 let (_, pool) = key;
                 listing.suspended.insert(key.clone());
                 // `ostler status` lists a followed static NodePool among the differences from Karpenter.
@@ -157,7 +162,7 @@ impl ConvertedPools {
             !self.is_shadow && (has_ostler_nodes || may_launch)
         };
         listing.warnings.extend(node_pools.not_stopped_warnings(is_scaled_by_ostler));
-        listing.warnings.extend(unadopted_node_warnings(client, &node_pools).await);
+        listing.warnings.extend(unadopted_node_warnings(&node_pools, unadopted));
         for template in templates.values() {
             listing.warnings.extend(node_pools.change_warning(&template.settings));
         }
@@ -174,7 +179,7 @@ impl ConvertedPools {
         key: &PoolKey,
         template: &Template,
         node_pools: Option<&NodePools>,
-        claims: &[DynamicObject],
+        claims: &[&DynamicObject],
         listing: &mut Listing,
     ) {
         let Some(origin) = template.settings.node_pool.as_ref().filter(|origin| origin.renew_drifted) else {
@@ -194,7 +199,7 @@ impl ConvertedPools {
 
         // Pair each machine of the pool with its claim.
         let claims_by_name: BTreeMap<String, &DynamicObject> =
-            claims.iter().map(|claim| (claim.name_any(), claim)).collect();
+            claims.iter().map(|&claim| (claim.name_any(), claim)).collect();
         let (claims, machines): (Vec<&DynamicObject>, Vec<_>) = listing
             .instances
             .iter_mut()
@@ -230,28 +235,17 @@ impl ConvertedPools {
 }
 
 /// A warning for each stopped NodePool that has nodes which Ostler has not adopted.
-async fn unadopted_node_warnings(client: &Client, node_pools: &NodePools) -> Vec<String> {
+fn unadopted_node_warnings(node_pools: &NodePools, unadopted: &[&DynamicObject]) -> Vec<String> {
     let mut claims_by_pool: BTreeMap<String, Vec<String>> =
         node_pools.names(node_pool::is_stopped).into_iter().map(|name| (name, Vec::new())).collect();
-    if claims_by_pool.is_empty() {
-        return Vec::new();
+    for claim in unadopted {
+        if claim.metadata.deletion_timestamp.is_none()
+            && let Some(pool) = claim.labels().get(NODE_POOL)
+            && let Some(names) = claims_by_pool.get_mut(pool)
+        {
+            names.push(claim.name_any());
+        }
     }
-
-    // An error is ignored, because it only delays the warnings until the next listing.
-    let unadopted = ListParams::default().labels(&format!("{NODE_POOL},!{SITE_LABEL}"));
-    let _ = for_each_object(
-        &Api::all_with(client.clone(), &api_resource()),
-        unadopted,
-        |claim: DynamicObject| {
-            if claim.metadata.deletion_timestamp.is_none()
-                && let Some(pool) = claim.labels().get(NODE_POOL)
-                && let Some(names) = claims_by_pool.get_mut(pool)
-            {
-                names.push(claim.name_any());
-            }
-        },
-    )
-    .await;
 
     let mut warnings = Vec::new();
     for (pool, claims) in &claims_by_pool {
@@ -267,20 +261,18 @@ async fn unadopted_node_warnings(client: &Client, node_pools: &NodePools) -> Vec
 }
 
 /// Whether the named NodePool is static, is not stopped, and is being managed by Karpenter.
-async fn runs_static_nodes(client: &Client, node_pools: &NodePools, name: &str) -> Result<bool, kube::Error> {
+fn runs_static_nodes(node_pools: &NodePools, name: &str, unadopted: &[&DynamicObject]) -> bool {
     let Some(pool) =
         node_pools.get(name).filter(|pool| node_pool::is_static(pool) && !node_pool::is_stopped(pool))
     else {
-        return Ok(false);
+        return false;
     };
 
     // Karpenter reports the node count of each NodePool that it manages, even if the count is zero.
     if !pool["status"]["resources"]["nodes"].is_null() {
-        return Ok(true);
+        return true;
     }
 
     // Without a node count, look for a claim of the NodePool that is not Ostler's.
-    let in_node_pool = ListParams::default().labels(&format!("{NODE_POOL}={name}"));
-    let claims = Api::<DynamicObject>::all_with(client.clone(), &api_resource()).list(&in_node_pool).await?;
-    Ok(claims.iter().any(|claim| !claim.labels().contains_key(SITE_LABEL)))
+    unadopted.iter().any(|claim| claim.labels().get(NODE_POOL).is_some_and(|pool| pool == name))
 }

@@ -30,9 +30,22 @@ pub const HASH: &str = "karpenter.sh/nodepool-hash";
 pub const HASH_VERSION: &str = "karpenter.sh/nodepool-hash-version";
 pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
+pub(crate) fn api_resource() -> ApiResource {
+    ApiResource::from_gvk(&GroupVersionKind::gvk("karpenter.sh", "v1", "NodePool"))
+}
+
 /// The API for NodePools.
 pub fn api(client: kube::Client) -> Api<DynamicObject> {
-    Api::all_with(client, &ApiResource::from_gvk(&GroupVersionKind::gvk("karpenter.sh", "v1", "NodePool")))
+    Api::all_with(client, &api_resource())
+}
+
+/// Adds the type by which the converter recognizes a NodePool. The items of a list may lack it.
+pub fn with_type(mut pool: Value) -> Value {
+    if pool.is_object() {
+        pool["apiVersion"] = "karpenter.sh/v1".into();
+        pool["kind"] = "NodePool".into();
+    }
+    pool
 }
 
 /// Parses the JSON in an annotation. `None` if the annotation is missing.

@@ -4,12 +4,12 @@
 use crate::config::Config;
 use crate::error::{request_error, to_workload_error};
 use crate::lease::RELEASE_ANNOTATION;
-use crate::reflector::retry_delay;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
+use ostler_kube_client::reflector::retry_delay;
 use ostler_kube_client::{is_network_error, status_code};
 use ostler_workload::WorkloadError;
 use std::time::Duration;

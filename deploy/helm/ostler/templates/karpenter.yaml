@@ -8,11 +8,11 @@ metadata: {name: {{ $name }}}
 rules:
 - apiGroups: [karpenter.sh]
   resources: [nodeclaims]
-  verbs: [get, list, create, delete]
+  verbs: [get, list, watch, create, delete]
 # Ostler follows the NodePools, and warns if Karpenter scales one too.
 - apiGroups: [karpenter.sh]
   resources: [nodepools]
-  verbs: [list]
+  verbs: [list, watch]
 # It says which NodePools have a NodeOverlay, which it ignores.
 - apiGroups: [karpenter.sh]
   resources: [nodeoverlays]

@@ -9,13 +9,13 @@ use ostler_model::kube::INSTANCE_TYPE;
 use serde_json::json;
 use std::time::Instant;
 
-const WEB: &str = "web";
+pub(super) const WEB: &str = "web";
 /// Its NodePool is never touched.
 const PROBE: &str = "probe";
 
-struct Scene {
-    mock: Mock,
-    world: World,
+pub(super) struct Scene {
+    pub(super) mock: Mock,
+    pub(super) world: World,
     /// The nodes of the app `web`, once it runs.
     nodes: Vec<String>,
 }
@@ -39,7 +39,7 @@ impl Scene {
         Self { mock, world, nodes: Vec::new() }
     }
 
-    async fn new() -> Self {
+    pub(super) async fn new() -> Self {
         let mut scene = Self::empty().await;
         scene.mock.upgrade_crd();
         scene.start().await;
@@ -51,20 +51,20 @@ impl Scene {
         self.grow_to(3).await;
     }
 
-    async fn grow_to(&mut self, replicas: usize) {
+    pub(super) async fn grow_to(&mut self, replicas: usize) {
         self.world.scale(WEB, replicas).await;
         self.world.until("the pods run", async || self.world.placed(WEB).await.len() == replicas).await;
         self.nodes = self.world.placed(WEB).await;
     }
 
-    async fn until_status_has(&self, text: &str) {
+    pub(super) async fn until_status_has(&self, text: &str) {
         self.world
             .until(&format!("status says `{text}`"), async || self.world.status().await.contains(text))
             .await;
     }
 
     /// Ostler launches and removes a node of another pool, and leaves those of `web` as they are.
-    async fn nodes_stay(&self) {
+    pub(super) async fn nodes_stay(&self) {
         for replicas in [1, 0] {
             self.world.scale(PROBE, replicas).await;
             self.world

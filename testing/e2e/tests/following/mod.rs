@@ -8,6 +8,7 @@ mod manifest;
 mod many_pools;
 mod mock;
 mod random_edits;
+mod watches;
 
 pub(crate) use cluster::{FOLLOW, World, api};
 pub(crate) use mock::merge;

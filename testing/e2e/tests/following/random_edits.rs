@@ -3,7 +3,7 @@
 use super::budget_checker::Watcher;
 use super::cluster::{FOLLOW, World};
 use super::manifest::{BUDGETS, CLASSES, LARGE, LIMITS, Limit, Manifest, SMALL, cores};
-use super::mock::Mock;
+use super::mock::{Mock, WatchFault};
 use crate::machines::nodeclaims::KUBELETS;
 use kube::ResourceExt;
 use ostler_model::kube::{INSTANCE_TYPE, OSTLER_POOL_LABEL};
@@ -73,6 +73,7 @@ struct Series {
 }
 
 /// A mock gets the CRD of Karpenter 1.16 before the series, during it or never, each for a third of the seeds.
+/// With an even seed, its watches of NodeClaims and NodePools also break.
 #[allow(clippy::print_stdout, reason = "the counts show that the series has tested something")]
 pub(super) async fn play(mut world: World, mock: Option<&Mock>, seed: u64) {
     world.story.push(format!("OSTLER_E2E_SEED={seed}"));
@@ -86,12 +87,19 @@ pub(super) async fn play(mut world: World, mock: Option<&Mock>, seed: u64) {
         series.upgrade_crd(mock);
     }
     series.begin().await;
+    // Separate dice keep the steps of a seed the same with and without a mock.
+    let mut watch_dice = Dice::of(!seed);
     for number in 0..STEPS as u64 {
         if let Some(mock) = mock
             && seed % 3 == 1
             && number == seed % STEPS as u64
         {
             series.upgrade_crd(mock);
+        }
+        if let Some(mock) = mock
+            && seed.is_multiple_of(2)
+        {
+            series.disturb_watches(mock, &mut watch_dice);
         }
         let step = series.dice.one_of(&MIX);
         series.take(step).await;
@@ -137,6 +145,18 @@ impl Series {
         self.watcher.seen.lock().offered.insert(names[0].clone());
         self.world.hand_over(&names[0]).await;
         self.commit(&names[0], |manifest| manifest.is_stopped = true).await;
+    }
+
+    /// Lets the watches of NodeClaims or NodePools expire, be refused, or work again.
+    fn disturb_watches(&mut self, mock: &Mock, dice: &mut Dice) {
+        let resource = dice.one_of(&["nodeclaims", "nodepools"]);
+        let code = dice.one_of(&[200, 200, 403, 410, 500]);
+        self.world.story.push(format!("watches of {resource} get {code}"));
+        match code {
+            200 => mock.break_watches(resource, None),
+            410 => mock.compact(resource),
+            _ => mock.break_watches(resource, Some(WatchFault::Refused(code))),
+        }
     }
 
     fn upgrade_crd(&mut self, mock: &Mock) {

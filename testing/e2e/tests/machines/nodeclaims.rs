@@ -12,7 +12,7 @@ use ostler_config::provider_for_test;
 use ostler_model::{Access, CloudId, FailureClass, Labels, LaunchToken, Millis, Quantity};
 use ostler_provider::{LaunchSpec, Provider, ServedPool, conformance};
 use ostler_provider_kwok::{KwokProvider, SITE_LABEL};
-use ostler_provider_nodeclaims::NodeClaimsProvider;
+use ostler_provider_nodeclaims::{KarpenterCaches, NodeClaimsProvider};
 use ostler_testkit::kube::{Controller, Lab, wait_until};
 use ostler_testkit::last_lines;
 use ostler_testkit::project;
@@ -75,7 +75,8 @@ impl Cluster {
     fn provider(&self, site: &str) -> NodeClaimsProvider {
         let config =
             provider_for_test(json!({"type": "nodeclaims", "site": site, "kubeconfig": self.account}));
-        NodeClaimsProvider::open(config, Access::ReadWrite).expect("a good configuration")
+        NodeClaimsProvider::open(config, Access::ReadWrite, &KarpenterCaches::default())
+            .expect("a good configuration")
     }
 
     async fn claims(&self) -> BTreeSet<String> {
@@ -146,7 +147,7 @@ impl conformance::ProviderFixture for Cluster {
     async fn disturb(&self, disturbance: Option<conformance::Disturbance>) -> bool {
         let (role, resource) = ("clusterrole/ostler-karpenter", "nodeclaims");
         let rule = Rule { namespace: "ostler", role, index: 0, verb: "delete", resource };
-        rule.disturb(&self.lab, &["get", "list", "create"], disturbance).await
+        rule.disturb(&self.lab, &["get", "list", "watch", "create"], disturbance).await
     }
     async fn stall(&self, is_stalled: bool) -> bool {
         if is_stalled {

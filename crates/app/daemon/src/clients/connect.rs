@@ -16,6 +16,7 @@ use ostler_config::{
 use ostler_http::{Reloadable, TlsFiles};
 use ostler_model::{Access, ProviderId, WorkloadId};
 use ostler_provider::{Provider, ReadOnlyProvider};
+use ostler_provider_nodeclaims::KarpenterCaches;
 use ostler_workload::ReadOnlyWorkload;
 use ostler_workload_polars::{self as polars, PolarsWorkload};
 use ostler_workload_ray::{Config as RayClientConfig, RayWorkload, Token, TokenSource};
@@ -29,6 +30,8 @@ use std::time::Duration;
 pub struct ClientFactory {
     /// The listening sockets of the Polars scaling services, shared by all the services that this factory starts.
     polars_sockets: ostler_workload_polars::Sockets,
+    /// The watches of NodeClaims and NodePools, shared by the providers and the follower of NodePools.
+    pub(crate) karpenter_caches: KarpenterCaches,
     purpose: Purpose,
 }
 
@@ -67,7 +70,7 @@ impl Connect for ClientFactory {
             Purpose::TryLaunches => Access::ReadWrite,
         };
 
-        let provider = providers::open(config, id, settings, running, access)
+        let provider = providers::open(config, id, settings, running, access, &self.karpenter_caches)
             .map_err(|error| DaemonError::Unusable(format!("provider {id}: {error}")))?;
         Ok(if access.may_write() { provider } else { Arc::new(ReadOnlyProvider::new(provider)) })
     }

@@ -12,7 +12,7 @@ use ostler_provider_cluster_api::ClusterApiProvider;
 use ostler_provider_exec::ExecProvider;
 use ostler_provider_kuberay::KubeRayProvider;
 use ostler_provider_kwok::KwokProvider;
-use ostler_provider_nodeclaims::NodeClaimsProvider;
+use ostler_provider_nodeclaims::{KarpenterCaches, NodeClaimsProvider};
 use ostler_provider_pods::PodsProvider;
 use ostler_provider_process::{LocalProvider, LocalReader};
 use ostler_provider_ray::RayNodesProvider;
@@ -33,6 +33,7 @@ pub(super) fn open(
     settings: &ProviderConfig,
     running: &Providers,
     access: Access,
+    karpenter_caches: &KarpenterCaches,
 ) -> OpenResult {
     Ok(match settings.clone() {
         ProviderConfig::Aws(config) => Arc::new(AwsProvider::open(config, access)?),
@@ -44,7 +45,9 @@ pub(super) fn open(
         ProviderConfig::KubeRay(config) => Arc::new(KubeRayProvider::open(config, access)?),
         // The provider's name distinguishes the nodes of two KWOK providers in one cluster.
         ProviderConfig::Kwok(config) => Arc::new(KwokProvider::open(id.to_string(), &config, access)?),
-        ProviderConfig::NodeClaims(config) => Arc::new(NodeClaimsProvider::open(config, access)?),
+        ProviderConfig::NodeClaims(config) => {
+            Arc::new(NodeClaimsProvider::open(config, access, karpenter_caches)?)
+        }
         ProviderConfig::Pods(config) => Arc::new(PodsProvider::open(config, access)?),
         ProviderConfig::Process(config) => open_process(config, running, access)?,
         ProviderConfig::Ray(config) => {

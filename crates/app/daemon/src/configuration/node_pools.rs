@@ -7,6 +7,7 @@
 
 mod settings_store;
 
+use crate::clients::connect::ClientFactory;
 use crate::clients::kubernetes::read_only_connection;
 use crate::clock::now;
 use crate::configuration::reload::Reloads;
@@ -15,12 +16,13 @@ use ostler_config::{Configuration, NodePoolSettings, ProviderConfig};
 use ostler_kube_client::Connection;
 use ostler_migrate::karpenter::follow::{Follower, Observation, Reader, SavedSettings};
 use ostler_model::WorkloadId;
+use ostler_provider_nodeclaims::KarpenterCaches;
 use settings_store::SettingsStore;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::block_in_place;
 
-/// How often the NodePools are read.
+/// How often the watched NodePools are checked for changes, and their node classes are read.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The argument with which a [`Reader`] lists Ostler's NodeClaims as well as the NodePools.
@@ -40,7 +42,7 @@ pub async fn with_node_pools(file: Configuration) -> Result<Configuration, Daemo
     let Some(location) = NodePoolLocation::from_config(&file) else { return Ok(file) };
     let unusable = |why: String| DaemonError::Unusable(error_message(&why));
 
-    let mut reader = location.open_reader().map_err(unusable)?;
+    let mut reader = location.open_reader(&KarpenterCaches::default()).map_err(unusable)?;
     let observation = reader.observe(WITH_NODE_CLAIMS).await.map_err(unusable)?;
     if let Some(why) = observation.failure() {
         return Err(unusable(why.to_owned()));
@@ -53,6 +55,7 @@ pub async fn with_node_pools(file: Configuration) -> Result<Configuration, Daemo
 
 /// Adds the pools of the NodePools to the configuration from a file, and keeps doing so in the background. Returns the
 /// first configuration, and a channel with the later ones. `file_reloads` delivers the later versions of the file.
+/// The providers that `clients` creates share the watches of NodePools and NodeClaims.
 ///
 /// Only the leader may call this function, because it saves the NodePools' last valid settings beside Ostler's store.
 ///
@@ -61,9 +64,10 @@ pub async fn with_node_pools(file: Configuration) -> Result<Configuration, Daemo
 pub async fn follow_node_pools(
     file: Configuration,
     mut file_reloads: Reloads,
+    clients: &ClientFactory,
 ) -> Result<(Configuration, Reloads), DaemonError> {
     // Wait for the first configuration. Temporary errors are retried, and each is logged only once.
-    let mut merger = Merger::default();
+    let mut merger = Merger { caches: clients.karpenter_caches.clone(), ..Merger::default() };
     let mut last_error = String::new();
     let first = loop {
         match merger.switch_to_file(file.clone()).await {
@@ -123,8 +127,8 @@ impl NodePoolLocation {
         })
     }
 
-    fn open_reader(&self) -> Result<Reader, String> {
-        Reader::open(&self.connection, self.site.clone(), self.workload.clone())
+    fn open_reader(&self, caches: &KarpenterCaches) -> Result<Reader, String> {
+        Reader::open(&self.connection, self.site.clone(), self.workload.clone(), caches)
             .map_err(|error| error.to_string())
     }
 }
@@ -140,6 +144,7 @@ enum MergeError {
 /// Merges the versions of the configuration file with the NodePools.
 #[derive(Default)]
 struct Merger {
+    caches: KarpenterCaches,
     /// `None` while the file in use does not take its pools from NodePools.
     watcher: Option<NodePoolWatcher>,
     /// Why the newest file is not in use. `None` if it is in use.
@@ -210,7 +215,7 @@ impl Merger {
             return Ok(configuration);
         }
 
-        let (watcher, configuration) = NodePoolWatcher::start(location, file).await?;
+        let (watcher, configuration) = NodePoolWatcher::start(location, file, &self.caches).await?;
         self.watcher = Some(watcher);
         Ok(configuration)
     }
@@ -232,10 +237,12 @@ impl NodePoolWatcher {
     async fn start(
         location: NodePoolLocation,
         file: Configuration,
+        caches: &KarpenterCaches,
     ) -> Result<(Self, Configuration), MergeError> {
         // The NodeClaims must be listed too. Without them, Ostler could mistake the nodes of a NodePool for those of a
         // pool that was removed.
-        let mut reader = location.open_reader().map_err(|why| MergeError::Permanent(error_message(&why)))?;
+        let mut reader =
+            location.open_reader(caches).map_err(|why| MergeError::Permanent(error_message(&why)))?;
         let observation = reader
             .observe(WITH_NODE_CLAIMS)
             .await

@@ -4,8 +4,10 @@
 mod controllers;
 mod server;
 mod store;
+mod watch;
 
 pub(crate) use store::merge;
+pub(super) use watch::WatchFault;
 
 use parking_lot::Mutex;
 use serde_json::json;
@@ -64,8 +66,52 @@ impl Mock {
         }
     }
 
-    /// From now on, each list of the NodePools has this status, and no items.
+    /// From now on, each list of the NodePools has this status, and no items. Their watches cannot resume.
     pub(super) fn answer_node_pools_with(&self, status: Option<u16>) {
-        self.store.lock().node_pools_answer = status;
+        self.change(|store| {
+            store.node_pools_answer = status;
+            store.compact("nodepools");
+        });
+    }
+
+    /// Breaks the watches of a resource, or lets new ones work again.
+    pub(super) fn break_watches(&self, resource: &str, fault: Option<WatchFault>) {
+        self.change(|store| match fault {
+            Some(fault) => _ = store.watch_faults.insert(resource.to_owned(), fault),
+            None => _ = store.watch_faults.remove(resource),
+        });
+    }
+
+    /// Ends the watches of a resource with 410 Gone.
+    pub(super) fn compact(&self, resource: &str) {
+        self.store.lock().compact(resource);
+    }
+
+    /// From now on, a list of all objects of a resource takes this long.
+    pub(super) fn delay_lists(&self, resource: &str, delay: Duration) {
+        self.store.lock().list_delays.insert(resource.to_owned(), delay);
+    }
+
+    /// Holds back the answers to lists of all objects of a resource, or sends them.
+    pub(super) fn hold_lists(&self, resource: &str, is_held: bool) {
+        self.change(|store| {
+            if is_held {
+                store.held_lists.insert(resource.to_owned());
+            } else {
+                store.held_lists.remove(resource);
+            }
+        });
+    }
+
+    /// The number of requests so far with the verb `create`, `watch` or `list`. Lists by label are not counted.
+    pub(super) fn requests(&self, verb: &'static str, resource: &str) -> usize {
+        self.store.lock().requests.get(&(verb, resource.to_owned())).copied().unwrap_or(0)
+    }
+
+    /// Changes the store, and wakes the open watches and lists.
+    fn change(&self, modify: impl FnOnce(&mut Store)) {
+        let mut store = self.store.lock();
+        modify(&mut store);
+        store.changed.send_replace(());
     }
 }

@@ -1,20 +1,18 @@
 //! The routes of Kubernetes' API. Everything is permitted, and nothing is validated.
 
 use super::store::{KINDS, Store, merge, name};
+use super::watch::watch;
 use axum::Json;
-use axum::body::{Body, Bytes};
+use axum::body::Bytes;
 use axum::extract::{Query, State};
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::sync::Arc;
-use tokio_stream::StreamExt;
-use tokio_stream::wrappers::WatchStream;
 
-type Options = BTreeMap<String, String>;
+pub(super) type Options = BTreeMap<String, String>;
 
 pub(super) async fn answer(
     State(store): State<Arc<Mutex<Store>>>,
@@ -45,10 +43,17 @@ pub(super) async fn answer(
             Json(body).into_response()
         }
         ("GET", [resource]) if options.contains_key("watch") => {
+            store.lock().count_request("watch", resource);
             watch(&store, (*resource).to_owned(), options)
         }
-        ("GET", [resource]) => list(&store.lock(), resource, &options),
-        (_, [resource]) => create(&mut store.lock(), resource, body, is_real),
+        ("GET", [resource]) if options.contains_key("labelSelector") => {
+            list(&store.lock(), resource, &options)
+        }
+        ("GET", [resource]) => list_all(&store, resource, &options).await,
+        (_, [resource]) => {
+            store.lock().count_request("create", resource);
+            create(&mut store.lock(), resource, body, is_real)
+        }
         (method, [resource, called, action @ ..]) => {
             let mut store = store.lock();
             let Some(mut object) = store.get(resource, called) else {
@@ -81,10 +86,13 @@ pub(super) async fn answer(
     }
 }
 
-fn status(code: u16, reason: &str) -> Response {
+pub(super) fn status(code: u16, reason: &str) -> Response {
+    (StatusCode::from_u16(code).expect("a status"), Json(status_body(code, reason))).into_response()
+}
+
+pub(super) fn status_body(code: u16, reason: &str) -> Value {
     let outcome = if code < 400 { "Success" } else { "Failure" };
-    let body = json!({"apiVersion": "v1", "kind": "Status", "status": outcome, "code": code, "reason": reason, "message": reason});
-    (StatusCode::from_u16(code).expect("a status"), Json(body)).into_response()
+    json!({"apiVersion": "v1", "kind": "Status", "status": outcome, "code": code, "reason": reason, "message": reason})
 }
 
 fn version() -> Response {
@@ -124,6 +132,22 @@ fn create(store: &mut Store, resource: &str, object: Value, is_real: bool) -> Re
     Json(if is_real { store.put(resource, object) } else { object }).into_response()
 }
 
+/// Answers a list without a label selector, which can be slow. It shows the objects as they were when it began.
+async fn list_all(store: &Mutex<Store>, resource: &str, options: &Options) -> Response {
+    let mut changes = store.lock().changed.subscribe();
+    let response = list(&store.lock(), resource, options);
+    store.lock().count_request("list", resource);
+
+    let delay = store.lock().list_delays.get(resource).copied();
+    if let Some(delay) = delay {
+        tokio::time::sleep(delay).await;
+    }
+    while store.lock().held_lists.contains(resource) {
+        changes.changed().await.expect("the store exists");
+    }
+    response
+}
+
 fn list(store: &Store, resource: &str, options: &Options) -> Response {
     let items: Vec<Value> = match store.node_pools_answer.filter(|_| resource == "nodepools") {
         Some(200) => Vec::new(),
@@ -134,22 +158,7 @@ fn list(store: &Store, resource: &str, options: &Options) -> Response {
         .into_response()
 }
 
-fn watch(store: &Arc<Mutex<Store>>, resource: String, options: Options) -> Response {
-    let mut sent: usize =
-        options.get("resourceVersion").and_then(|version| version.parse().ok()).unwrap_or(0);
-    let (changes, store) = (WatchStream::new(store.lock().changed.subscribe()), store.clone());
-
-    let lines = changes.map(move |()| {
-        let store = store.lock();
-        let news = &store.events[std::mem::replace(&mut sent, store.events.len())..];
-        let wanted =
-            news.iter().filter(|(own, event)| *own == resource && is_selected(&event["object"], &options));
-        wanted.map(|(_, event)| event.to_string() + "\n").collect::<String>()
-    });
-    Body::from_stream(lines.filter(|text| !text.is_empty()).map(Ok::<_, Infallible>)).into_response()
-}
-
-fn is_selected(object: &Value, options: &Options) -> bool {
+pub(super) fn is_selected(object: &Value, options: &Options) -> bool {
     let holds = |option: &str, read: &dyn Fn(&str) -> Option<Value>| {
         let mut terms = options
             .get(option)

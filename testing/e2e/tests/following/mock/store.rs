@@ -1,8 +1,10 @@
 //! The objects of the mock, and the history of their changes. Names are unique across namespaces.
 
+use super::watch::WatchFault;
 use crate::following::manifest::DEFAULT_REASONS;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// The kinds that the mock announces. It lists any other as empty.
@@ -24,6 +26,16 @@ pub(super) struct Store {
     pub(super) events: Vec<(String, Value)>,
     pub(super) changed: watch::Sender<()>,
     pub(super) node_pools_answer: Option<u16>,
+    /// The broken watches, by resource.
+    pub(super) watch_faults: BTreeMap<String, WatchFault>,
+    /// The oldest resource version from which a watch of each resource can resume.
+    pub(super) compacted_at: BTreeMap<String, usize>,
+    /// How long a list of all objects of a resource takes.
+    pub(super) list_delays: BTreeMap<String, Duration>,
+    /// The resources whose lists of all objects are not answered for now.
+    pub(super) held_lists: BTreeSet<String>,
+    /// The number of requests so far, by their verb and resource.
+    pub(super) requests: BTreeMap<(&'static str, String), usize>,
     /// Whether NodePools have the CRD of Karpenter 1.16.
     pub(super) fills_in_reasons: bool,
 }
@@ -114,6 +126,17 @@ impl Store {
         if let Some(object) = self.objects.get_mut(resource).and_then(|all| all.remove(name)) {
             self.announce(resource, "DELETED", object);
         }
+    }
+
+    pub(super) fn count_request(&mut self, verb: &'static str, resource: &str) {
+        *self.requests.entry((verb, resource.to_owned())).or_default() += 1;
+    }
+
+    /// Ends all watches of a resource with 410 Gone. Only a new list gives a version from which one can resume.
+    pub(super) fn compact(&mut self, resource: &str) {
+        self.events.push((String::new(), Value::Null));
+        self.compacted_at.insert(resource.to_owned(), self.events.len());
+        self.changed.send_replace(());
     }
 
     fn announce(&mut self, resource: &str, change: &str, mut object: Value) -> Value {

@@ -73,15 +73,7 @@ pub async fn node_pools(client: &kube::Client) -> Result<Vec<Value>, KubeError> 
     let found = found
         .map_err(|error| KubeError::new("list the NodePools", &error, "to list nodepools.karpenter.sh"))?;
 
-    let mut pools = Vec::new();
-    for item in &found.items {
-        // The items of a list may lack their type, by which the converter recognizes NodePools.
-        let mut pool = json!(item);
-        pool["apiVersion"] = "karpenter.sh/v1".into();
-        pool["kind"] = "NodePool".into();
-        pools.push(pool);
-    }
-    Ok(pools)
+    Ok(found.iter().map(|item| ostler_provider_nodeclaims::node_pool::with_type(json!(item))).collect())
 }
 
 /// Reads the input of [`configuration`]: all NodePools, and their [`related_objects`].

@@ -1,20 +1,21 @@
-//! Polls the API server for the NodePools and the other inputs of their conversion: node classes, GPU time slicing,
-//! Karpenter's settings, the URL of its prices, and Ostler's own NodeClaims.
+//! Reads the NodePools and Ostler's own NodeClaims from their watches, and polls the API server for the other inputs of
+//! the conversion: node classes, GPU time slicing, Karpenter's settings, and the URL of its prices.
 
-use crate::karpenter::convert::{self, GPU_REPLICAS};
+use crate::karpenter::convert::GPU_REPLICAS;
 use crate::karpenter::installation::{self, Installation};
 use crate::karpenter::service::{self, DEFAULT_METRICS_URL};
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
 use ostler_kube_client::fields::text;
-use ostler_kube_client::{Connection, KubeError, Machines, status_code};
+use ostler_kube_client::{Connection, KubeError, status_code};
 use ostler_model::WorkloadId;
 use ostler_model::kube::{CONVERTED_FROM, NODE_POOL, label_value};
 use ostler_provider::tags;
-use ostler_provider_nodeclaims::claim;
+use ostler_provider_nodeclaims::{KarpenterCache, KarpenterCaches, claim};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The interval between searches for Karpenter's Service and pods, and for nodes with GPU time slicing. These are
@@ -76,6 +77,9 @@ impl Observation {
 #[expect(missing_debug_implementations, reason = "a client has none")]
 pub struct Reader {
     client: Client,
+    cache: Arc<KarpenterCache>,
+    /// Whether a poll has returned an observation.
+    has_observed: bool,
     /// The provider's `site` setting, which identifies the NodeClaims of this Ostler installation.
     site: String,
     workload: WorkloadId,
@@ -96,10 +100,17 @@ impl Reader {
     ///
     /// # Errors
     /// There is no way to connect.
-    pub fn open(connection: &Connection, site: String, workload: WorkloadId) -> Result<Self, KubeError> {
+    pub fn open(
+        connection: &Connection,
+        site: String,
+        workload: WorkloadId,
+        caches: &KarpenterCaches,
+    ) -> Result<Self, KubeError> {
         let client = connection.client()?;
         Ok(Self {
             client,
+            cache: caches.open(connection)?,
+            has_observed: false,
             site,
             workload,
             kinds: BTreeMap::new(),
@@ -115,9 +126,9 @@ impl Reader {
     /// # Errors
     /// The NodeClaims cannot be listed. Any other failure is recorded in the observation.
     pub async fn observe(&mut self, with_fleets: bool) -> Result<Observation, String> {
-        let fleets = if with_fleets { Some(with_timeout(self.list_fleets()).await?) } else { None };
-        let listed = async { convert::node_pools(&self.client).await.map_err(|error| error.to_string()) };
-        let node_pools = with_timeout(listed).await;
+        let fleets = if with_fleets { Some(self.with_timeout(self.list_fleets()).await?) } else { None };
+        let node_pools = self.with_timeout(self.list_node_pools()).await;
+        self.has_observed = true;
 
         // Read each distinct node class once. All of them share one deadline.
         let mut classes = BTreeMap::new();
@@ -160,14 +171,35 @@ impl Reader {
         })
     }
 
+    /// Awaits a read of the cache. The first poll has no earlier result to fall back on, so it waits for a slow list.
+    async fn with_timeout<T>(&self, read: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+        if !self.has_observed {
+            return read.await;
+        }
+        match tokio::time::timeout(READ_TIMEOUT, read).await {
+            Ok(result) => result,
+            Err(_) => Err(format!("the API server has not answered within {} s", READ_TIMEOUT.as_secs())),
+        }
+    }
+
+    async fn list_node_pools(&self) -> Result<Vec<Value>, String> {
+        match self.cache.node_pools.read().await {
+            Ok(node_pools) => Ok(node_pools.into_iter().map(Arc::unwrap_or_clone).collect()),
+            Err(error) => {
+                Err(KubeError::new("list the NodePools", &error, "to list nodepools.karpenter.sh")
+                    .to_string())
+            }
+        }
+    }
+
     /// Counts the workload's NodeClaims in each pool that was converted from a NodePool.
     async fn list_fleets(&self) -> Result<BTreeMap<String, Fleet>, String> {
-        let claims = Machines::new(self.client.clone(), claim::api_resource(), None, &self.site).list().await;
+        let claims = self.cache.claims.read().await;
         let claims =
             claims.map_err(|error| KubeError::new("list the NodeClaims", &error, PERMISSIONS).to_string())?;
 
         let mut fleets = BTreeMap::new();
-        for claim in &claims {
+        for claim in claims.iter().filter(|claim| claim::belongs_to_site(claim, &self.site)) {
             let Some(Ok(tagged)) = tags::read(&self.site, claim.annotations()) else { continue };
             let pool = tagged.offering.presumed_pool();
             if tagged.workload == self.workload
@@ -251,12 +283,5 @@ impl Reader {
             .into_iter()
             .map(|[pool, slices]| json!({"kind": "Node", "metadata": {"labels": {NODE_POOL: pool, GPU_REPLICAS: slices}}}))
             .collect();
-    }
-}
-
-async fn with_timeout<T>(request: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    match tokio::time::timeout(READ_TIMEOUT, request).await {
-        Ok(result) => result,
-        Err(_) => Err(format!("the API server has not answered within {} s", READ_TIMEOUT.as_secs())),
     }
 }
