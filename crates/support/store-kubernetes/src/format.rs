@@ -41,7 +41,7 @@ pub(crate) struct Head {
     /// The SHA-256 digests of the parts that the newest snapshot is split into.
     #[serde(default)]
     pub(crate) parts: Vec<String>,
-    /// The commits since the newest snapshot, each encoded by [`pack`]. They are stored as the ConfigMap's body.
+    /// The commits since the newest snapshot, encoded by [`pack_all`]. They are stored as the ConfigMap's body.
     #[serde(skip)]
     pub(crate) commits: Vec<u8>,
 }
@@ -133,10 +133,21 @@ pub(crate) fn digest(bytes: &[u8]) -> String {
 
 /// Encodes a value as one line of gzipped JSON. The results of several calls can be concatenated.
 pub(crate) fn pack<T: Serialize>(value: &T) -> Vec<u8> {
+    pack_all(std::slice::from_ref(value))
+}
+
+/// Encodes values as gzipped JSON, with one line for each.
+pub(crate) fn pack_all<T: Serialize>(values: &[T]) -> Vec<u8> {
+    // No write can fail: all keys are strings, and the output is a `Vec`.
+    let mut text = Vec::new();
+    for value in values {
+        let _ = serde_json::to_writer(&mut text, value);
+        text.push(b'\n');
+    }
+
+    // The encoder is slow with the many small writes of a serializer, so it gets the text at once.
     let mut packed = GzEncoder::new(Vec::new(), Compression::default());
-    // Neither write can fail: all keys are strings, and the output is a `Vec`.
-    let _ = serde_json::to_writer(&mut packed, value);
-    let _ = packed.write_all(b"\n");
+    let _ = packed.write_all(&text);
     packed.finish().unwrap_or_default()
 }
 

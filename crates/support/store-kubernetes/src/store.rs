@@ -4,10 +4,11 @@
 //! token), and holds a log of the latest commits. Older state is in a *snapshot*, split over ConfigMaps called *parts*.
 //! The [crate] documentation describes the layout.
 
-use crate::config_maps::ConfigMaps;
+use crate::config_maps::{ConfigMaps, Written};
 use crate::format::{
     BODY_BYTES_MAX, DecodeError, Head, Leader, digest, new_config_map, pack, read_body, unpack,
 };
+use crate::log::Log;
 use k8s_openapi::api::core::v1::ConfigMap;
 use ostler_kube_client::{Connection, ErrorCause, KubeError};
 use ostler_model::{Millis, Timestamp, WorkloadId};
@@ -20,7 +21,9 @@ use std::path::{Path, PathBuf};
 
 /// The maximum number of ConfigMaps that one snapshot is split over.
 pub(crate) const PARTS: usize = 4;
-/// The size of the head's commit log that triggers a snapshot. Every commit rewrites the whole log.
+/// A smaller commit log never triggers a snapshot, which takes several requests.
+const COMMIT_LOG_BYTES_MIN: usize = 4 * 1024;
+/// A larger commit log always triggers a snapshot.
 const COMMIT_LOG_BYTES_MAX: usize = 128 * 1024;
 /// The maximum number of entries to retain in the journal of decisions. It is lower than for SQLite, because etcd has
 /// little room.
@@ -52,6 +55,51 @@ struct CachedState {
     version: Option<String>,
     /// The snapshot, with the head's commits applied.
     contents: Contents,
+    /// The decoded commits of the head.
+    log: Log,
+    /// The compressed size of the snapshot.
+    snapshot_bytes: usize,
+}
+
+/// A new head, and what the cache keeps about it.
+struct NextHead {
+    head: Head,
+    log: Log,
+    /// The compressed size of the snapshot that the head refers to.
+    snapshot_bytes: usize,
+}
+
+impl CachedState {
+    /// The same head with another leader or lease.
+    fn with_leader(&self, leader: Leader) -> NextHead {
+        let head = Head { leader, ..self.head.clone() };
+        NextHead { head, log: self.log.clone(), snapshot_bytes: self.snapshot_bytes }
+    }
+
+    /// The head with one more commit in its log. `None` if a snapshot is due instead.
+    fn with_commit(&self, commit: &Commit) -> Option<NextHead> {
+        let mut log = self.log.clone();
+        log.push(commit);
+        let body = log.to_body();
+
+        // Each commit writes the whole log, which on average had half its present size. The fewest bytes are written
+        // if a snapshot follows once those writes have cost as much as it does.
+        let rewritten_bytes = log.len() * body.len() / 2;
+        let is_snapshot_cheaper = body.len() > COMMIT_LOG_BYTES_MIN && rewritten_bytes > self.snapshot_bytes;
+        if is_snapshot_cheaper || body.len() > COMMIT_LOG_BYTES_MAX {
+            return None;
+        }
+        let head = Head { commits: body, ..self.head.clone() };
+        Some(NextHead { head, log, snapshot_bytes: self.snapshot_bytes })
+    }
+
+    /// The current leader, if `term` is still the current term.
+    fn leader_of(&self, term: Term) -> Result<Leader, LeaderError> {
+        if !self.head.leader.holds_term(term) {
+            return Err(LeaderError::TermLost { current: self.head.leader.term });
+        }
+        Ok(self.head.leader.clone())
+    }
 }
 
 impl KubernetesStore {
@@ -125,18 +173,19 @@ impl KubernetesStore {
 
             // Snapshots alternate between two sets of parts. If the parts do not match the head, the leader has written
             // two more snapshots since the head was read, so start again.
-            let Some(mut contents) = self.read_snapshot(&head)? else { continue };
-            for commit in unpack::<Commit>(&head.commits).map_err(|error| self.decode_error(error))? {
-                contents.apply(&commit, self.journal_entries);
-            }
-            *cache = Some(CachedState { head, version, contents });
+            let Some(packed) = self.read_snapshot(&head)? else { continue };
+            let snapshots = unpack(&packed).map_err(|error| self.decode_error(error))?;
+            let mut contents = snapshots.into_iter().next().unwrap_or_default();
+            let log = Log::replay(&head.commits, &mut contents, self.journal_entries)
+                .map_err(|error| self.decode_error(error))?;
+            *cache = Some(CachedState { head, version, contents, log, snapshot_bytes: packed.len() });
             return Ok(());
         }
         Err(self.decode_error(DecodeError::Damaged("a part of the snapshot is missing".to_owned())))
     }
 
-    /// Reads the snapshot that `head` refers to. Returns `None` if a part is missing or has a different digest.
-    fn read_snapshot(&self, head: &Head) -> Result<Option<Contents>, StoreError> {
+    /// Reads the compressed snapshot of `head`. Returns `None` if a part is missing or has a different digest.
+    fn read_snapshot(&self, head: &Head) -> Result<Option<Vec<u8>>, StoreError> {
         let mut packed = Vec::new();
         for (index, expected_digest) in head.parts.iter().enumerate() {
             let Some(part) = self.get(&self.part_name(head.snapshots, index))? else { return Ok(None) };
@@ -146,8 +195,7 @@ impl KubernetesStore {
             }
             packed.extend(part);
         }
-        let contents = unpack(&packed).map_err(|error| self.decode_error(error))?;
-        Ok(Some(contents.into_iter().next().unwrap_or_default()))
+        Ok(Some(packed))
     }
 
     /// Replaces the head with the result of `next_head`, retrying on conflicts, and then applies `commit` to the cache.
@@ -156,7 +204,7 @@ impl KubernetesStore {
     fn update_head<E: From<StoreError>>(
         &mut self,
         commit: Option<&Commit>,
-        mut next_head: impl FnMut(&mut Self, &CachedState) -> Result<Option<Head>, E>,
+        mut next_head: impl FnMut(&mut Self, &CachedState) -> Result<Option<NextHead>, E>,
     ) -> Result<(), E> {
         for _ in 0..ATTEMPTS_MAX {
             let was_cached = self.cache.get_mut().is_some();
@@ -166,8 +214,8 @@ impl KubernetesStore {
 
             // Empty the cache, so that any failure below forces a fresh read.
             let mut state = self.cache.get_mut().take().unwrap_or_default();
-            let head = match next_head(self, &state) {
-                Ok(Some(head)) => head,
+            let NextHead { head, log, snapshot_bytes } = match next_head(self, &state) {
+                Ok(Some(next)) => next,
                 Err(error) if !was_cached => return Err(error),
                 // An error that is based on the cache may be out of date, so check again with fresh data.
                 Ok(None) | Err(_) => continue,
@@ -182,6 +230,8 @@ impl KubernetesStore {
                 head,
                 version: written.metadata.resource_version,
                 contents: state.contents,
+                log,
+                snapshot_bytes,
             });
             return Ok(());
         }
@@ -189,24 +239,12 @@ impl KubernetesStore {
         Err(self.kube_error(KubeError { cause: ErrorCause::Unreachable, message }).into())
     }
 
-    /// Applies `change` to the leader's lease, if `term` is still the current term.
-    fn update_lease(&mut self, term: Term, change: impl Fn(&mut Leader)) -> Result<(), LeaderError> {
-        self.update_head(None, |_, state| {
-            let mut head = state.head.clone();
-            if !head.leader.holds_term(term) {
-                return Err(LeaderError::TermLost { current: head.leader.term });
-            }
-            change(&mut head.leader);
-            Ok(Some(head))
-        })
-    }
-
     /// Writes `contents` to the unused set of parts, and returns a head that refers to them, or `None` on a conflict.
     fn write_snapshot(
         &self,
         state: &CachedState,
         mut contents: Contents,
-    ) -> Result<Option<Head>, StoreError> {
+    ) -> Result<Option<NextHead>, StoreError> {
         let packed = self.pack_to_fit(&mut contents)?;
         let snapshots = state.head.snapshots + 1;
         let parts: Vec<&[u8]> = packed.chunks(BODY_BYTES_MAX).collect();
@@ -225,7 +263,8 @@ impl KubernetesStore {
             }
         }
         let parts = parts.into_iter().map(digest).collect();
-        Ok(Some(Head { leader: state.head.leader.clone(), snapshots, parts, commits: Vec::new() }))
+        let head = Head { leader: state.head.leader.clone(), snapshots, parts, commits: Vec::new() };
+        Ok(Some(NextHead { head, log: Log::after(&contents), snapshot_bytes: packed.len() }))
     }
 
     /// Compresses `contents` into a snapshot. Drops the older half of the journal repeatedly until the snapshot fits.
@@ -245,7 +284,7 @@ impl KubernetesStore {
 
     /// Reads the `resourceVersion` of a ConfigMap. Returns `None` if the ConfigMap does not exist.
     fn resource_version(&self, name: &str) -> Result<Option<String>, StoreError> {
-        Ok(self.get(name)?.and_then(|object| object.metadata.resource_version))
+        self.config_maps.resource_version(name).map_err(|error| self.kube_error(error))
     }
 
     fn get(&self, name: &str) -> Result<Option<ConfigMap>, StoreError> {
@@ -253,7 +292,7 @@ impl KubernetesStore {
     }
 
     /// Creates or replaces a ConfigMap. Returns `None` on a conflict.
-    fn write(&self, object: ConfigMap) -> Result<Option<ConfigMap>, StoreError> {
+    fn write(&self, object: ConfigMap) -> Result<Option<Written>, StoreError> {
         self.config_maps.write(object).map_err(|error| self.kube_error(error))
     }
 
@@ -305,7 +344,6 @@ impl Store for KubernetesStore {
     }
 
     fn commit(&mut self, commit: &Commit) -> Result<u64, CommitError> {
-        let packed = pack(commit);
         self.update_head(Some(commit), |store, state| {
             if !state.head.leader.holds_term(commit.term) {
                 return Err(CommitError::TermLost { current: state.head.leader.term });
@@ -315,11 +353,9 @@ impl Store for KubernetesStore {
                 return Err(CommitError::Stale { found });
             }
 
-            // Append the commit to the log in the head if it fits. Otherwise, include it in a new snapshot.
-            let mut head = state.head.clone();
-            if head.commits.len() + packed.len() <= COMMIT_LOG_BYTES_MAX {
-                head.commits.extend(&packed);
-                return Ok(Some(head));
+            // Append the commit to the log in the head, or else include it in a new snapshot.
+            if let Some(next) = state.with_commit(commit) {
+                return Ok(Some(next));
             }
             let mut contents = state.contents.clone();
             contents.apply(commit, store.journal_entries);
@@ -344,17 +380,32 @@ impl Store for KubernetesStore {
             }
             term = Term(leader.term.0 + 1);
             let leader = Leader { term, holder: Some(holder.to_owned()), until: now + ttl, ttl };
-            Ok(Some(Head { leader, ..state.head.clone() }))
+            Ok(Some(state.with_leader(leader)))
         })?;
         Ok(term)
     }
 
     fn renew(&mut self, term: Term, now: Timestamp) -> Result<(), LeaderError> {
-        self.update_lease(term, |leader| leader.until = now + leader.ttl)
+        self.update_head(None, |_, state| {
+            let leader = state.leader_of(term)?;
+            Ok(Some(state.with_leader(Leader { until: now + leader.ttl, ..leader })))
+        })
     }
 
     fn release(&mut self, term: Term) -> Result<(), LeaderError> {
-        self.update_lease(term, |leader| leader.holder = None)
+        self.update_head(None, |store, state| {
+            let leader = Leader { holder: None, ..state.leader_of(term)? };
+            if !state.log.has_split_memory() {
+                return Ok(Some(state.with_leader(leader)));
+            }
+
+            // A snapshot has each memory whole, so that an earlier release finds all of it after a rollback.
+            let Some(mut next) = store.write_snapshot(state, state.contents.clone())? else {
+                return Ok(None);
+            };
+            next.head.leader = leader;
+            Ok(Some(next))
+        })
     }
 
     fn journal(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, StoreError> {

@@ -31,9 +31,10 @@ const TTL: Millis = Millis::secs(15);
 
 /// Runs every check, each on a new store from `new_store`. Panics at the first violation.
 pub fn check(detection: CrashDetection, mut new_store: impl FnMut() -> StoreOpener) {
-    let checks: [fn(StoreOpener); 9] = [
+    let checks: [fn(StoreOpener); 10] = [
         an_unknown_workload_is_empty_at_version_zero,
         a_commit_is_durable_and_visible_to_other_handles,
+        a_large_memory_is_read_as_it_was_written,
         a_stale_commit_changes_nothing,
         workloads_have_independent_versions,
         without_a_term_nothing_is_written,
@@ -80,6 +81,33 @@ fn a_commit_is_durable_and_visible_to_other_handles(mut open: StoreOpener) {
     assert_eq!(other.load(&workload()).expect("load"), expected);
     drop((store, other));
     assert_eq!(open().load(&workload()).expect("load"), expected);
+}
+
+/// A store may [split](crate::SplitMemory) a large memory. Entries change, appear and disappear, and the memory shrinks.
+fn a_large_memory_is_read_as_it_was_written(mut open: StoreOpener) {
+    let mut store = open();
+    let term = acquire(&mut *store);
+    let mut memory = None;
+    for (version, offerings) in (0..).zip([0..300, 0..300, 5..310, 0..1, 20..290, 0..0, 20..290]) {
+        let mut table = serde_json::Map::new();
+        for number in offerings {
+            let price = if number % 50 == 0 { version } else { 1 };
+            table.insert(
+                format!("pool/{number}"),
+                serde_json::json!({"price": price, "labels": "x".repeat(50)}),
+            );
+        }
+        memory = Some(
+            serde_json::json!({"known_pools": table, "kube": {"learned": table}, "serial": version})
+                .to_string(),
+        );
+
+        store.commit(&Commit { memory: memory.clone(), ..commit(term, version) }).expect("commit");
+        assert!(open().load(&workload()).expect("load").memory == memory, "version {version}");
+    }
+
+    store.release(term).expect("release");
+    assert!(open().load(&workload()).expect("load").memory == memory, "after the release");
 }
 
 fn a_stale_commit_changes_nothing(mut open: StoreOpener) {

@@ -257,8 +257,9 @@ impl Publisher {
             "metadata": {"name": STATUS_CONFIG_MAP},
             "data": {"status": truncate(text, STATUS_BYTES_MAX)},
         });
+        // Ask only for the metadata, so that the API server does not send the text back.
         let written = config_maps
-            .patch(STATUS_CONFIG_MAP, &PatchParams::apply(COMPONENT).force(), &Patch::Apply(&map))
+            .patch_metadata(STATUS_CONFIG_MAP, &PatchParams::apply(COMPONENT).force(), &Patch::Apply(&map))
             .await;
         self.retries.lock().record(BackoffKey::Status, written.is_ok());
         match written {

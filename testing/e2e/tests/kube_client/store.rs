@@ -75,6 +75,28 @@ async fn config_maps_of_format_1_open_whole() {
     assert!(archive.head.days.iter().any(|day| day.pool == "web" && day.cost > 0 && day.evictions == 1));
 }
 
+/// A killed leader has left these ConfigMaps, so the log has only the outline of its memory and the changed offerings.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_split_memory_opens_whole_and_is_stored_whole_when_the_leader_stops() {
+    let world = World::shared().await;
+    world.lab.create(
+        project("crates/support/wire/tests/format_1/additions/split-memory-configmaps.json").as_ref(),
+    );
+    let mut store = open(&connection(&world), "split");
+    let records = store.load(&"cluster".into()).expect("it can be read");
+    let memory =
+        ostler_wire::memory_from_text(records.memory.as_ref().expect("a memory")).expect("it can be read");
+    assert!(memory.known_offerings.len() > 5 && memory.kube.learned.len() > 5);
+
+    // Only a log can have a split memory, so an earlier release reads all of a store whose log is empty.
+    let term = store.acquire("next", Timestamp(0), Millis(0)).expect("the leader has no lease");
+    store.release(term).expect("it leads");
+    let maps: Api<ConfigMap> = Api::namespaced(world.admin.clone(), "default");
+    let head = maps.get("split-records").await.expect("it exists");
+    assert!(head.binary_data.into_iter().flatten().all(|(_, body)| body.0.is_empty()));
+    assert!(open(&connection(&world), "split").load(&"cluster".into()).expect("it can be read") == records);
+}
+
 /// A text that looks random, in which nothing repeats.
 fn noise(seed: u64) -> String {
     let mut state = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;

@@ -4,12 +4,13 @@
 //! commit survives a power failure, at the cost of one `fsync` per commit.
 //!
 //! For each workload (a cluster that Ostler scales), the file has a record per machine in the table `instance`, and the
-//! planner's state in the column `memory`. Only the leader may commit. Its *term* is a fencing token that each new
-//! leader increments.
+//! planner's state in the column `memory` and the table `memory_entry`. Only the leader may commit. Its *term* is a
+//! fencing token that each new leader increments.
 
 mod failure;
 mod journal;
 mod lock;
+mod memory;
 mod open;
 
 use crate::contract::{Commit, JournalQuery, JournalRecord, Records, Store, Term};
@@ -169,6 +170,7 @@ impl Store for SqliteStore {
             if !leader.holds_term(term) {
                 return Ok(Err(LeaderError::TermLost { current: leader.term }));
             }
+            memory::join_all(transaction)?;
             transaction.execute("UPDATE leader SET holder = NULL", [])?;
             Ok(Ok(()))
         })?;
@@ -236,7 +238,12 @@ fn load(connection: &Connection, workload: &WorkloadId) -> rusqlite::Result<Reco
         .prepare_cached("SELECT version, memory FROM workload WHERE id = ?1")?
         .query_row([workload.as_str()], |row| Ok((row.get::<_, i64>(0)? as u64, row.get(1)?)))
         .optional()?;
-    let Some((version, memory)) = workload_row else { return Ok(Records::default()) };
+    let Some((version, stored_memory)) = workload_row else { return Ok(Records::default()) };
+    let memory = match stored_memory {
+        Some(stored) => Some(memory::read(&snapshot, workload.as_str(), stored)?),
+        None => None,
+    };
+
     let mut statement =
         snapshot.prepare_cached("SELECT id, record FROM instance WHERE workload = ?1 ORDER BY id")?;
     let rows = statement.query_map([workload.as_str()], |row| {
@@ -250,10 +257,14 @@ fn apply(transaction: &Transaction<'_>, commit: &Commit) -> rusqlite::Result<()>
     let workload = commit.workload.as_str();
     transaction
         .prepare_cached(
-            "INSERT INTO workload (id, version, memory) VALUES (?1, 1, ?2)
-             ON CONFLICT (id) DO UPDATE SET version = version + 1, memory = coalesce(?2, memory)",
+            "INSERT INTO workload (id, version) VALUES (?1, 1)
+             ON CONFLICT (id) DO UPDATE SET version = version + 1",
         )?
-        .execute(params![workload, commit.memory])?;
+        .execute([workload])?;
+    if let Some(memory) = &commit.memory {
+        memory::write(transaction, workload, memory)?;
+    }
+
     let mut delete = transaction.prepare_cached("DELETE FROM instance WHERE workload = ?1 AND id = ?2")?;
     for id in &commit.deletes {
         delete.execute(params![workload, id.as_str()])?;

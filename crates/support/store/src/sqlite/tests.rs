@@ -208,3 +208,48 @@ fn others_cannot_read_a_store() {
         assert_eq!(mode & 0o007, 0, "{name}: {mode:o}");
     }
 }
+
+/// A memory with 1,000 entries, of which the first has this price.
+fn large_memory(price: u64) -> String {
+    let mut table: serde_json::Map<_, _> =
+        (0..1000).map(|number| (format!("pool/{number}"), "x".repeat(100).into())).collect();
+    table["pool/0"] = price.into();
+    serde_json::json!({"known_pools": table, "serial": price}).to_string()
+}
+
+fn commit_memory(store: &mut SqliteStore, term: Term, memory: String) {
+    let workload = WorkloadId::from("w");
+    let commit = Commit {
+        expected_version: store.load(&workload).expect("loads").version,
+        workload,
+        term,
+        upserts: Vec::new(),
+        deletes: Vec::new(),
+        memory: Some(memory),
+        journal: Vec::new(),
+    };
+    store.commit(&commit).expect("commits");
+}
+
+#[test]
+fn a_commit_writes_only_the_changed_entries_and_a_rollback_works() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let mut store = ours(&directory.path().join("ostler.db"));
+    let column = |store: &SqliteStore| -> String {
+        store.connection.query_row("SELECT memory FROM workload", [], |row| row.get(0)).expect("a row")
+    };
+    let term = store.acquire("it", Timestamp(0), Millis(0)).expect("it is free");
+    commit_memory(&mut store, term, large_memory(1));
+
+    // The version, the outline and one entry are written.
+    let rows_before = store.connection.total_changes();
+    commit_memory(&mut store, term, large_memory(2));
+    assert_eq!(store.connection.total_changes() - rows_before, 3);
+    assert_eq!(column(&store), r#"{"has_entries":true,"known_pools":{},"serial":2}"#);
+
+    // An earlier release reads and writes only the column.
+    store.release(term).expect("releases");
+    assert!(column(&store) == large_memory(2));
+    store.connection.execute("UPDATE workload SET memory = ?1", [r#"{"known_pools":{}}"#]).expect("writes");
+    assert_eq!(store.load(&"w".into()).expect("loads").memory.as_deref(), Some(r#"{"known_pools":{}}"#));
+}

@@ -4,7 +4,7 @@
 use ostler_lifecycle::Instance;
 use ostler_model::{InstanceId, Millis, OfferingId, Price, WorkloadId};
 use ostler_planner::{Memory, Report, Snapshot, plan};
-use ostler_store::{HISTORY_RETENTION, History, SqliteStore, Store};
+use ostler_store::{HISTORY_RETENTION, History, SplitMemory, SqliteStore, Store};
 use ostler_wire::{Recording, memory_from_text, memory_to_text, record_from_text};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -182,6 +182,23 @@ fn store_opens(release: &str) {
         assert_eq!(records, committed, "{workload}");
         assert_eq!(memory, plan.memory.unwrap_or(snapshot.memory), "{workload}");
     }
+}
+
+/// A killed leader has left this store, so the offerings of its memory are in rows of their own.
+#[test]
+fn a_store_with_a_split_memory_opens_whole() {
+    let (_directory, path) = copy("additions/split-memory.sqlite");
+    let store = SqliteStore::open(&path, 100).expect("it opens");
+    let text = store.load(&"cluster".into()).expect("it can be read").memory.expect("a memory");
+    let whole = memory_from_text(&text).expect("it can be read");
+    assert!(whole.known_offerings.len() > 5 && whole.kube.learned.len() > 5);
+
+    // What an earlier release reads of today's memory lacks only the two tables.
+    let split = SplitMemory::new(&memory_to_text(&whole));
+    let mut without_tables = whole;
+    without_tables.known_offerings.clear();
+    without_tables.kube.learned.clear();
+    assert_eq!(memory_from_text(&split.outline).expect("it can be read"), without_tables);
 }
 
 /// That release was stopped while it launched a node to replace another. It made the recordings after its restart.
