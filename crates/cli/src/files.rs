@@ -4,7 +4,7 @@
 //! possibly the resulting plan.
 
 use crate::exit::CliError;
-use ostler_wire::Recording;
+use ostler_wire::{Recording, RecordingDelta};
 use std::fs::File;
 use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
@@ -105,10 +105,25 @@ pub(crate) fn read_config(path: &Path) -> Result<String, CliError> {
     read_text(path, CONFIG_BYTES_MAX)
 }
 
-/// Reads and parses a plan snapshot.
+/// Reads and parses a plan snapshot. If the file has only the differences from another one, that is read too.
 pub(crate) fn read_recording(path: &Path) -> Result<Recording, CliError> {
-    let text = read_text(path, RECORDING_BYTES_MAX)?;
-    Recording::from_text(&text).map_err(|error| CliError::BadRecording { path: path.to_owned(), error })
+    let invalid = |error| CliError::BadRecording { path: path.to_owned(), error };
+    let mut text = read_text(path, RECORDING_BYTES_MAX)?;
+
+    if RecordingDelta::has_delta_prefix(text.as_bytes()) {
+        let delta = RecordingDelta::from_text(&text).map_err(invalid)?;
+        let base_path = path.with_file_name(delta.base());
+        if !base_path.is_file() {
+            let reason = format!(
+                "it has only the differences from {}, which is missing. Copy that file into the same directory",
+                delta.base()
+            );
+            return Err(CliError::BadFile { path: path.to_owned(), reason });
+        }
+        let base_text = read_text(&base_path, RECORDING_BYTES_MAX)?;
+        text = delta.apply(&base_text, RECORDING_BYTES_MAX).map_err(invalid)?;
+    }
+    Recording::from_text(&text).map_err(invalid)
 }
 
 /// Expands each directory in `paths` to the YAML files in it and below it, sorted by name. Other paths are returned

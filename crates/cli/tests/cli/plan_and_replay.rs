@@ -7,7 +7,7 @@ use ostler_model::{
     Shape, Task, Timestamp, WorkloadState,
 };
 use ostler_planner::{Memory, Snapshot, plan};
-use ostler_wire::Recording;
+use ostler_wire::{Recording, RecordingBase};
 use std::collections::BTreeMap;
 
 const NOW: Timestamp = Timestamp(1_790_000_000_000);
@@ -140,6 +140,24 @@ fn a_plan_for_programs_is_the_recorded_one_byte_for_byte() {
     let output = test_env.command("plan demo-2.json --format json").output().expect("it runs");
     let expected = Recording::plan_text(&recording.plan.expect("it was planned"));
     assert!(String::from_utf8_lossy(&output.stdout) == expected && output.status.success());
+}
+
+#[test]
+fn a_delta_replays_beside_its_base_and_names_a_missing_one() {
+    let test_env = TestEnv::new();
+    recorded(&test_env);
+    let read = |name: &str| std::fs::read_to_string(test_env.path().join(name)).expect("it is there");
+    let plan = || test_env.command("plan demo-2.json --format json").output().expect("it runs");
+    let from_whole = plan();
+
+    let base = RecordingBase::new("demo-1.json".to_owned(), read("demo-1.json"));
+    write(&test_env, "demo-2.json", &base.delta_to(&read("demo-2.json")).to_text());
+    assert_eq!(plan(), from_whole);
+    assert!(test_env.command("replay .").output().expect("it runs").status.success());
+
+    std::fs::remove_file(test_env.path().join("demo-1.json")).expect("it is removed");
+    let error = String::from_utf8_lossy(&plan().stderr).into_owned();
+    assert!(error.contains("demo-1.json, which is missing"), "{error}");
 }
 
 #[test]

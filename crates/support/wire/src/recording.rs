@@ -26,10 +26,10 @@ impl Recording {
         Self { format: Self::FORMAT, snapshot, plan }
     }
 
-    /// The number of leading bytes that [`Self::has_recording_prefix`] needs.
-    pub const PREFIX_BYTES: u64 = 64;
+    /// The number of leading bytes that identify a recording, or a [delta](crate::RecordingDelta) and its base.
+    pub const PREFIX_BYTES: u64 = 512;
 
-    /// Whether `start` is the beginning of a recording, of any format number.
+    /// Whether `start` is the beginning of a whole recording, of any format number.
     pub fn has_recording_prefix(start: &[u8]) -> bool {
         let rest = start.strip_prefix(b"{\n  \"format\": ").unwrap_or_default();
         let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();

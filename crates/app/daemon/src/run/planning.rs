@@ -6,7 +6,7 @@
 
 use crate::clock::elapsed_micros;
 use crate::recording::changes::Recorder;
-use crate::recording::passes::record_pass;
+use crate::recording::passes::PassRecorder;
 use ostler_engine::Input;
 use ostler_model::WorkloadId;
 use ostler_planner::{Plan, Snapshot};
@@ -31,6 +31,8 @@ pub(crate) struct PlanRunner {
     record_dir: Option<PathBuf>,
     /// Records the changes of each workload, if `record_dir` is set.
     recorders: Arc<Mutex<BTreeMap<WorkloadId, Recorder>>>,
+    /// Records the planning passes of each workload, if `record_dir` is set.
+    pass_recorders: Arc<Mutex<BTreeMap<WorkloadId, PassRecorder>>>,
     /// The directory for the snapshots of planning passes that failed.
     rescue_dir: PathBuf,
 }
@@ -42,7 +44,14 @@ impl PlanRunner {
         record_dir: Option<PathBuf>,
         rescue_dir: PathBuf,
     ) -> Self {
-        Self { planner, inputs, record_dir, recorders: Arc::default(), rescue_dir }
+        Self {
+            planner,
+            inputs,
+            record_dir,
+            recorders: Arc::default(),
+            pass_recorders: Arc::default(),
+            rescue_dir,
+        }
     }
 
     /// Starts to plan for a snapshot, and sends the result to the main loop. `on_finished` is called with the time that
@@ -66,7 +75,7 @@ impl PlanRunner {
             let input = match result {
                 Ok(plan) => {
                     if let Some(dir) = &runner.record_dir {
-                        record_pass(dir, &snapshot, Some(&plan));
+                        runner.record_pass(dir, &snapshot, &plan);
                     }
                     Input::Planned { workload, plan }
                 }
@@ -114,9 +123,18 @@ impl PlanRunner {
         recorder.record(snapshot.now, |differ| differ.diff_snapshot(snapshot));
     }
 
+    /// Records a snapshot with its plan.
+    fn record_pass(&self, dir: &Path, snapshot: &Snapshot, plan: &Plan) {
+        // Write without the lock, so that a large workload does not delay the plans of the others.
+        let mut recorder = self.pass_recorders.lock().remove(&snapshot.workload).unwrap_or_default();
+        recorder.record(dir, snapshot, Some(plan));
+        self.pass_recorders.lock().insert(snapshot.workload.clone(), recorder);
+    }
+
     /// Saves a snapshot for which the planner panicked, or made a plan that failed the engine's safety checks.
     pub(crate) fn save_failed_snapshot(&self, snapshot: &Snapshot) {
-        record_pass(&self.rescue_dir, snapshot, None);
+        // A new recorder has no base, so the file is whole and can be attached to a bug report alone.
+        PassRecorder::default().record(&self.rescue_dir, snapshot, None);
     }
 }
 

@@ -3,3 +3,4 @@
 mod archive;
 mod changes;
 mod format_1;
+mod recording_delta;
