@@ -21,6 +21,7 @@ mod drains;
 mod expected;
 mod failed_drains;
 pub(crate) mod headroom;
+mod impossible_pods;
 mod initialization;
 mod input;
 mod learn;

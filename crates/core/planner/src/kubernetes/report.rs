@@ -7,6 +7,7 @@
 //! An *offering* is one kind of machine of a pool, and an *instance record* is Ostler's stored state of one machine.
 //! *Shadow mode* is a dry run. An [`Unfit`] is the reason why a pod does not fit an offering.
 
+use super::impossible_pods::can_never_run;
 use super::input::PreparedInput;
 use super::unscheduled_pods::is_exclusion_label;
 use crate::draft::Draft;
@@ -34,7 +35,7 @@ const NAMED_PODS_MAX: usize = 500;
 pub(super) fn report_decision(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &Decision) {
     report_nodes(draft, prepared, decision);
     report_former_offerings(draft, &prepared.input);
-    report_unschedulable_pods(draft, prepared.input.cluster, decision);
+    report_unschedulable_pods(draft, &prepared.input, decision);
     let due_for_renewal = due_for_renewal(draft, prepared);
     draft.report.pods = Some(PodsReport { due_for_renewal, ..pods_report(&prepared.input, decision) });
 }
@@ -117,7 +118,8 @@ fn report_former_offerings(draft: &mut Draft<'_>, input: &ScalingInput<'_>) {
 }
 
 /// Reports the pending pods that fit on no existing or new node, with the reason for each offering.
-fn report_unschedulable_pods(draft: &mut Draft<'_>, cluster: &Cluster, decision: &Decision) {
+fn report_unschedulable_pods(draft: &mut Draft<'_>, input: &ScalingInput<'_>, decision: &Decision) {
+    let cluster = input.cluster;
     let examples = example_pods(cluster);
     // Keys must match the observed specs. The specs in `cluster` may have constraints that the planner has added.
     let observed_specs = draft.snapshot.kubernetes().map_or(&[][..], |(_, observed)| &observed.specs);
@@ -130,14 +132,14 @@ fn report_unschedulable_pods(draft: &mut Draft<'_>, cluster: &Cluster, decision:
         let demand = describe_pods(cluster, unplaced.spec, &examples);
         let reason = Reason::Infeasible { why: unplaced.reasons.clone() };
         draft.note(Subject::Demand(demand.clone()), Severity::Warning, reason);
+        let observed_spec = observed_specs.get(unplaced.spec.index());
         draft.report.unplaced.push(DemandReport {
             kind: LaunchCause::Demand,
-            key: observed_specs.get(unplaced.spec.index()).map(DemandKey::from_pod_spec).unwrap_or_default(),
+            key: observed_spec.map(DemandKey::from_pod_spec).unwrap_or_default(),
             index: unplaced.spec.index(),
             demand,
             count: unplaced.count,
-            // The flag lets Ray cancel infeasible tasks, and is never set for pods.
-            impossible: false,
+            impossible: observed_spec.is_some_and(|spec| can_never_run(input, spec, &unplaced.reasons)),
             why: unplaced.reasons,
             remedy: unplaced.remedy,
         });

@@ -493,7 +493,7 @@ impl Vocabulary {
             KubeKeepReason::UnevictablePod { pod, by } => {
                 return format!("pod {pod} cannot be evicted: {by}");
             }
-            KubeKeepReason::AwaitsUnneededTime => "unneeded for less than `scale_down.unneeded`",
+            KubeKeepReason::AwaitsUnneededTime => "unneeded",
             KubeKeepReason::Cooldown => "scale-down pauses after a new node (`scale_down.delay_after_add`)",
             KubeKeepReason::PendingPod { pod } => return format!("pod {pod} is pending and could run here"),
             KubeKeepReason::DrainBudgetExhausted => {

@@ -227,7 +227,7 @@ pub struct InstanceReport {
     pub kept: Option<KeepReason>,
     /// What the instance is waiting for, or why it is kept or being removed.
     pub reason: Option<Reason>,
-    /// When the node will be removed if it stays unneeded.
+    /// The earliest time at which the node is removed if it stays unneeded.
     #[serde(default, rename = "goes_at", skip_serializing_if = "Option::is_none")]
     pub removal_at: Option<Timestamp>,
     /// Why the node is closed, that is, tainted so that kube-scheduler uses it only if no other node has room.

@@ -1,4 +1,4 @@
-//! Predicts when an unneeded node will be removed if it stays unneeded, for display in the report.
+//! Predicts the earliest time at which an unneeded node is removed, for display in the report.
 
 use crate::draft::Explanation;
 use crate::memory::Memory;
@@ -25,7 +25,7 @@ impl<'a> RemovalTimes<'a> {
         Self { snapshot, memory, idle_times: OnceCell::new() }
     }
 
-    /// When the node of Ostler's record `instance` will be removed. `None` unless a running timer is the only thing
+    /// The earliest removal of the node of Ostler's record `instance`. `None` unless a running timer is the only thing
     /// that keeps it. `explanation` has the reason why this plan keeps the node.
     pub(crate) fn expected_removal(
         &self,
@@ -41,7 +41,7 @@ impl<'a> RemovalTimes<'a> {
             (_, Some(Reason::Protected)) => None,
             // For a Kubernetes node, the scaling policy has computed the end of the wait.
             (_, Some(Reason::NodeKept { why: KubeKeepReason::AwaitsUnneededTime })) => {
-                Some(explanation.removal_wait?.ends_at)
+                Some(explanation.removal_wait?.earliest_end)
             }
             // A Ray node is removed one idle timeout after it became idle.
             (Some(KeepReason::NotIdleLongEnough), _) => {

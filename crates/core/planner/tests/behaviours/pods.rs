@@ -255,11 +255,36 @@ fn a_move_waits_longer_only_where_deletion_costs_can_empty_the_node() {
         plan.report
             .instances
             .iter()
-            .find_map(|one| one.removal_at)
+            .find_map(|record| Some([record.removal_wait?.ends_at, record.removal_at?]))
             .expect("an unneeded node")
-            .since(plan.report.at)
+            .map(|at| at.since(plan.report.at))
     };
 
-    assert_eq!(wait(true, false), Millis::secs(1800));
-    assert_eq!([wait(false, false), wait(true, true)], [Millis::secs(900); 2]);
+    // The longer wait ends once no replica has been created for 15 minutes, so the earliest removal is the same.
+    assert_eq!(wait(true, false), [Millis::secs(1800), Millis::secs(900)]);
+    assert_eq!([wait(false, false), wait(true, true)], [[Millis::secs(900); 2]; 2]);
+}
+
+#[test]
+fn a_pod_is_impossible_only_if_waiting_cannot_help() {
+    let full_pool =
+        "policy kubernetes\npool a cpu=4 pods=110 max=1\ninst i1 a running\npod first cpu=4 on=n-i1";
+    let is_impossible = |cpu: u32, selects_gpu: bool, is_node_labelled: bool| {
+        let plan = changed(&format!("{full_pool}\npod second cpu={cpu}"), |snapshot| {
+            let cluster = cluster(snapshot);
+            if selects_gpu {
+                let spec = cluster.specs.last_mut().expect("the second pod has a spec");
+                spec.node_selector.insert("gpu".into(), "true".into());
+            }
+            if is_node_labelled {
+                cluster.nodes[0].labels.insert("gpu".into(), "true".into());
+            }
+        });
+        plan.report.unplaced[0].impossible
+    };
+
+    assert!(is_impossible(16, false, false), "it is too large");
+    assert!(is_impossible(1, true, false), "no pool has its label");
+    assert!(!is_impossible(1, false, false), "the pool is only at its maximum");
+    assert!(!is_impossible(1, true, true), "it can run on the node once that has room");
 }

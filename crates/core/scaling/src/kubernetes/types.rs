@@ -446,9 +446,13 @@ pub struct RemovalWait {
     /// The start of the machine's unneeded timer.
     #[serde(rename = "since")]
     pub unneeded_since: Timestamp,
-    /// When the wait ends.
+    /// When the wait ends if replicas keep being created.
     #[serde(rename = "until")]
     pub ends_at: Timestamp,
+    /// The earliest time at which the wait can end if no pod changes. Users see this time, and no decision depends on
+    /// it. Not serialized.
+    #[serde(skip)]
+    pub earliest_end: Timestamp,
     /// What removing or replacing the machine would save per hour.
     #[serde(rename = "per_hour")]
     pub hourly_saving: Price,

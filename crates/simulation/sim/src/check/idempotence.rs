@@ -81,10 +81,12 @@ fn is_at_a_limit(next: &Snapshot, plan: &Plan) -> bool {
         .iter()
         .any(|instance| next.offerings.iter().all(|offering| offering.id != instance.offering));
 
-    // Demand is `impossible` if no node could ever run it. Any other unplaced demand counts as held back by a limit.
+    // Ray's demand is `impossible` if no node could ever run it. Any other unplaced demand, and every unplaced pod,
+    // counts as held back by a limit.
+    let has_pods = report.pods.is_some();
     plan.steps.iter().any(is_forced)
         || report.pools.iter().any(is_full_or_constrained)
-        || report.unplaced.iter().any(|demand| !demand.impossible)
+        || report.unplaced.iter().any(|demand| has_pods || !demand.impossible)
         || has_removed_offering
         || next.memory.offerings.values().any(|offering| offering.shortage.is_some())
         || !next.memory.interruption_notices.is_empty()

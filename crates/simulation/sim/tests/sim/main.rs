@@ -19,6 +19,7 @@ mod pod_moves;
 mod predictions;
 mod ray_waste;
 mod recorded;
+mod removal_times;
 mod removed_pools;
 mod renewal_pace;
 mod repair;

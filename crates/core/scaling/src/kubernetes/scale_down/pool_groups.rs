@@ -46,6 +46,13 @@ pub(super) struct PoolGroups {
     groups: Vec<PoolGroup>,
 }
 
+/// For how long no replica must have been created before the load on a machine counts as unchanging.
+fn lull_length(sim: &Simulation<'_>, machine: MachineIx) -> Millis {
+    // A pool with `consolidate_after` has a shorter default wait, but a lull of that length is still only a lull.
+    let pool_unneeded = sim.input.pool_rules(machine).and_then(|rules| rules.unneeded);
+    pool_unneeded.unwrap_or(sim.input.policy.unneeded)
+}
+
 impl PoolGroups {
     pub(super) fn new(sim: &mut Simulation<'_>, templates: &mut TemplateNodes, decision: &Decision) -> Self {
         let offering_count = sim.input.offerings.len();
@@ -86,9 +93,12 @@ impl PoolGroups {
 
     /// Whether a replica was created in the machine's group within the machine's `unneeded` time.
     pub(super) fn has_new_pods(&self, sim: &Simulation<'_>, machine: MachineIx) -> bool {
-        // A pool with `consolidate_after` has a shorter default wait, but a lull of that length is still only a lull.
-        let pool_unneeded = sim.input.pool_rules(machine).and_then(|rules| rules.unneeded);
-        self.time_without_new_pods(sim, machine) < pool_unneeded.unwrap_or(sim.input.policy.unneeded)
+        self.time_without_new_pods(sim, machine) < lull_length(sim, machine)
+    }
+
+    /// When [`Self::has_new_pods`] becomes false for the machine, if no further replica is created.
+    pub(super) fn steady_from(&self, sim: &Simulation<'_>, machine: MachineIx) -> Timestamp {
+        self.group_of(sim, machine).newest_pod_at + lull_length(sim, machine)
     }
 
     /// Whether no replica was created in the machine's group for both `cost.lifetime` (the time for which a node is

@@ -33,7 +33,12 @@ pub(super) fn removal_wait(
     // A NotReady node has a timer of its own.
     if input.node(machine).is_some_and(|node| !node.ready) {
         let until = machine_info.unready_since.unwrap_or(input.now) + input.policy.unready;
-        return RemovalWait { unneeded_since: since, ends_at: until, hourly_saving: per_hour };
+        return RemovalWait {
+            unneeded_since: since,
+            ends_at: until,
+            earliest_end: until,
+            hourly_saving: per_hour,
+        };
     }
 
     let is_empty = sim.workload_pods(machine).next().is_none();
@@ -51,7 +56,11 @@ pub(super) fn removal_wait(
         until = until.min(moved_at);
     }
     let ends_at = until.max(earliest_removal(sim, machine));
-    RemovalWait { unneeded_since: since, ends_at, hourly_saving: per_hour }
+
+    // The extended wait applies only while replicas are being created, so it is over once a lull is long enough.
+    let end_in_a_lull = (since + unneeded_time).max(candidates.groups.steady_from(sim, machine));
+    let earliest_end = until.min(end_in_a_lull).max(earliest_removal(sim, machine));
+    RemovalWait { unneeded_since: since, ends_at, earliest_end, hourly_saving: per_hour }
 }
 
 /// When the machine will have been unneeded for its pool's `consolidate_after`. As in Karpenter, that time begins again
