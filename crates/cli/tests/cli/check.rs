@@ -283,3 +283,29 @@ fn what_would_stop_a_start_fails_the_check() {
     let (code, said) = site.call("check ostler.yaml");
     assert!(code == 1 && said.contains("has the same port as `api.listen`"), "{said}");
 }
+
+#[test]
+fn every_command_recognizes_a_node_pool() {
+    let test_env = TestEnv::new();
+    let node_pool = "apiVersion: karpenter.sh/v1\nkind: NodePool\nmetadata: {name: general}\n";
+    std::fs::write(test_env.path().join("pools.yaml"), format!("{node_pool}---\n{node_pool}"))
+        .expect("written");
+    for command in ["check", "savings", "run", "offerings"] {
+        let said =
+            test_env.shown(&test_env.command(&format!("{command} -f pools.yaml")).output().expect("it runs"));
+        assert!(
+            said.contains("ostler init --from-karpenter") && said.matches("[OSTLER-").count() == 1,
+            "{said}"
+        );
+    }
+}
+
+#[test]
+fn the_type_karpenter_gets_one_error_that_names_the_right_type() {
+    let test_env = TestEnv::new();
+    let text = "workloads: {a: {kind: kubernetes, pools: {p: {provider: k, max: 1, resources: {cpu: 1}}}}}\n\
+                providers: {k: {type: karpenter}}";
+    std::fs::write(test_env.path().join("ostler.yaml"), text).expect("written");
+    let said = test_env.shown(&test_env.command("check ostler.yaml").output().expect("it runs"));
+    assert!(said.contains("hint: use `nodeclaims`,") && said.matches("[OSTLER-").count() == 1, "{said}");
+}

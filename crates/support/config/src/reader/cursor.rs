@@ -226,7 +226,8 @@ impl<'a> Cursor<'a> {
             };
             cursor.error(Code::NotThereYet, message, hint);
         } else {
-            let hint = suggest(word, names.iter().copied());
+            let hint = super::karpenter_hints::for_choice(word, names)
+                .unwrap_or_else(|| suggest(word, names.iter().copied()));
             cursor.error(Code::UnknownChoice, format!("{cursor}: unknown {key} `{word}`"), hint);
         }
         None

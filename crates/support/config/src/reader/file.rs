@@ -187,6 +187,11 @@ impl<'a> SourceFile<'a> {
         self.has_errors.set(self.has_errors.get() || other.has_errors.get());
     }
 
+    /// Whether an error has been reported so far.
+    pub(crate) const fn has_errors(&self) -> bool {
+        self.has_errors.get()
+    }
+
     /// Finishes reading, and returns the warnings in the order of the file. Warnings that an error has probably caused
     /// are dropped.
     ///

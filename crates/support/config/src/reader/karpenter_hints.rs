@@ -1,9 +1,11 @@
 //! Hints for users who write the field names or the syntax of a Karpenter NodePool in `ostler.yaml`.
 
+use crate::{Code, Location, SourceFile, load_manifests};
 use serde_json::Value as Json;
+use std::path::Path;
 
 /// The hint for a whole Karpenter manifest.
-pub(crate) const CONVERT_HINT: &str =
+const CONVERT_HINT: &str =
     "convert Karpenter's NodePools with `ostler init --from-karpenter`, and check the file that it prints";
 
 const DISRUPTION_HINT: &str =
@@ -35,6 +37,30 @@ const KEY_HINTS: &[(&str, &[&str], &str)] = &[
     ("duration", &["lasts"], "Karpenter's `duration` is `lasts`"),
     ("spec", &["taints"], CONVERT_HINT),
 ];
+
+/// Reports an error if `text` consists of Kubernetes manifests with an object of Karpenter. Returns whether it does.
+pub(crate) fn report_karpenter_objects(text: &str, path: &Path, file: &SourceFile<'_>) -> bool {
+    // Spare an ordinary configuration, which may be large, from being parsed twice.
+    if !text.contains("apiVersion") {
+        return false;
+    }
+    let Ok(manifests) = load_manifests(text, path) else { return false };
+    let is_karpenters =
+        |object: &Json| object["apiVersion"].as_str().is_some_and(|api| api.starts_with("karpenter."));
+    if !manifests.iter().any(|manifest| is_karpenters(&manifest.object)) {
+        return false;
+    }
+
+    let message = "these are Karpenter's objects, and not a configuration of Ostler";
+    file.error(Code::BadForm, Location::START, message.to_owned(), CONVERT_HINT);
+    true
+}
+
+/// The hint for a `word` that is none of the `choices`, if that word is Karpenter's name and `nodeclaims` is meant.
+pub(crate) fn for_choice(word: &str, choices: &[&str]) -> Option<String> {
+    let means_node_claims = word.eq_ignore_ascii_case("karpenter") && choices.contains(&"nodeclaims");
+    means_node_claims.then(|| "use `nodeclaims`, which launches machines through Karpenter".to_owned())
+}
 
 /// The hint for an unknown `key` in a section that accepts `known_keys`. `None` if the key is not a Karpenter field, or
 /// its hint does not apply to this section.

@@ -26,10 +26,7 @@ pub fn load_kuberay_manifests(
         manifests.iter().filter_map(|manifest| to_ray_cluster(&manifest.object)).collect();
     if clusters.is_empty() {
         let file = SourceFile::new(path, text, &|_| None, overrides);
-        if manifests.iter().any(|manifest| is_karpenter_object(&manifest.object)) {
-            let message = "these are Karpenter's objects, and not a configuration of Ostler";
-            file.error(Code::BadForm, Location::START, message.to_owned(), karpenter_hints::CONVERT_HINT);
-        } else {
+        if !karpenter_hints::report_karpenter_objects(text, path, &file) {
             let message = "none of these Kubernetes objects defines a Ray cluster";
             let hint = "`ostler check` reads an ostler.yaml, a Ray cluster file (with --ray), or a RayCluster, RayJob or RayService";
             file.error(Code::BadForm, Location::START, message.to_owned(), hint);
@@ -46,10 +43,6 @@ pub fn load_kuberay_manifests(
 
 fn is_kubernetes_object(object: &Json) -> bool {
     object["apiVersion"].is_string() && object["kind"].is_string()
-}
-
-fn is_karpenter_object(object: &Json) -> bool {
-    object["apiVersion"].as_str().is_some_and(|api_version| api_version.starts_with("karpenter."))
 }
 
 /// The RayCluster that an object defines, as the API server would return it. `None` if it defines none.
