@@ -143,6 +143,7 @@ fn disruption(at: Timestamp, random: &mut Random) -> Disruption {
             name: format!("team-{}/{set}-{:06x}", app % 40, random.below(1 << 24)),
             owner: Some(format!("ReplicaSet/{set}")),
             evicted_at: Some(at + Millis(random.below(60_000))),
+            left_at: None,
         }
     };
 
@@ -152,6 +153,7 @@ fn disruption(at: Timestamp, random: &mut Random) -> Disruption {
         offering: offering(random),
         outcome: NodeOutcome::Removed,
         drained_at: Some(at),
+        notice: None,
         pods: (0..PODS_PER_NODE).map(|_| pod(random)).collect(),
     };
     Disruption {

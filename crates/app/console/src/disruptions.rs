@@ -4,19 +4,20 @@
 //! pods and their replacements. Disruptions are also kept in an *archive* that reaches further back than the journal,
 //! so this module can rebuild entries from it.
 
+use crate::humanize::ReasonText;
 use crate::language::{Language, tr};
 use crate::read_model::{JournalLine, ReadModel};
 use crate::search::journal_line;
 use ostler_model::{NodeId, OfferingId, Price, RemovalCause, Timestamp, WorkloadId};
 use ostler_planner::{Reason, Vocabulary};
 use ostler_store::{JournalEntry, JournalQuery, JournalRecord, MAX_QUERY_LIMIT, Order, StoreError, Subject};
-use ostler_wire::{DisruptedNode, Disruption, Replacement};
+use ostler_wire::{DisruptedNode, DisruptedPod, Disruption, Replacement};
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of replacement nodes that one message names.
 const NAMED_MAX: usize = 5;
 
-/// A drain or an eviction. Its JSON form is the `data` of its journal entry.
+/// A drain, or the end of a pod on a disrupted node. Its JSON form is the `data` of its journal entry.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "moment", rename_all = "snake_case")]
 pub enum DisruptionEvent {
@@ -26,6 +27,9 @@ pub enum DisruptionEvent {
         /// The node's kind of machine, as `POOL` or `POOL/OFFERING`.
         offering: OfferingId,
         cause: RemovalCause,
+        /// The provider's reason, if it has announced the end of the machine.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        notice: Option<String>,
         /// The machines that were launched for the pods, each as `NAME (OFFERING)`.
         replacements: Vec<String>,
         /// The expected hourly saving of the whole disruption, if it is known.
@@ -35,6 +39,18 @@ pub enum DisruptionEvent {
     Eviction {
         node: NodeId,
         cause: RemovalCause,
+        /// `NAMESPACE/NAME`.
+        pod: String,
+        /// The pod's controller, as `KIND/NAME`.
+        owner: Option<String>,
+    },
+    /// A pod has left a node whose removal was not Ostler's choice, or was lost with its node.
+    Departure {
+        node: NodeId,
+        cause: RemovalCause,
+        /// The provider's reason, if it has announced the end of the machine.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        notice: Option<String>,
         /// `NAMESPACE/NAME`.
         pod: String,
         /// The pod's controller, as `KIND/NAME`.
@@ -53,8 +69,20 @@ impl DisruptionEvent {
             node: node.name.clone(),
             offering: node.offering.clone(),
             cause: disruption.reason,
+            notice: node.notice.clone(),
             replacements,
             saving: disruption.saving,
+        }
+    }
+
+    /// The event for a pod that has left `node` without an eviction by Ostler.
+    pub fn departure(cause: RemovalCause, node: &DisruptedNode, pod: &DisruptedPod) -> Self {
+        Self::Departure {
+            node: node.name.clone(),
+            cause,
+            notice: node.notice.clone(),
+            pod: pod.name.clone(),
+            owner: pod.owner.clone(),
         }
     }
 
@@ -63,6 +91,7 @@ impl DisruptionEvent {
         let (kind, id, code) = match self {
             Self::Drain { node, .. } => ("node", node.to_string(), "disruption"),
             Self::Eviction { pod, .. } => ("pod", pod.clone(), "evicted"),
+            Self::Departure { pod, .. } => ("pod", pod.clone(), "pod_left"),
         };
         JournalEntry {
             at,
@@ -81,9 +110,12 @@ impl DisruptionEvent {
 
     /// The message for this event.
     pub(crate) fn text(&self, language: Language) -> String {
-        let (Self::Drain { cause, .. } | Self::Eviction { cause, .. }) = self;
-        let reason_text =
-            language.reason(&Reason::Removed { cause: *cause }, Vocabulary::Kubernetes, Timestamp(0));
+        let reason_text = match self {
+            Self::Drain { cause, notice, .. } | Self::Departure { cause, notice, .. } => {
+                removal_reason(*cause, notice.as_deref(), language).text
+            }
+            Self::Eviction { cause, .. } => removal_reason(*cause, None, language).text,
+        };
         match self {
             Self::Drain { node, offering, replacements, saving, .. } => {
                 let mut text = tr!(
@@ -105,14 +137,42 @@ impl DisruptionEvent {
                 text
             }
             Self::Eviction { node, pod, owner, .. } => {
-                let owner = owner.as_ref().map(|owner| format!(" ({owner})")).unwrap_or_default();
+                let pod = pod_label(pod, owner.as_deref());
                 tr!(
                     language,
-                    "evicted pod {pod}{owner} from node {node}: {reason_text}",
-                    "Pod {pod}{owner} をノード {node} から退避: {reason_text}"
+                    "evicted pod {pod} from node {node}: {reason_text}",
+                    "Pod {pod} をノード {node} から退避: {reason_text}"
+                )
+            }
+            Self::Departure { node, pod, owner, .. } => {
+                let pod = pod_label(pod, owner.as_deref());
+                tr!(
+                    language,
+                    "pod {pod} left node {node}: {reason_text}",
+                    "Pod {pod} がノード {node} からなくなった: {reason_text}"
                 )
             }
         }
+    }
+}
+
+/// Why a node was removed. The provider's `notice` is more exact than the general sentence for a reclaimed machine.
+pub(crate) fn removal_reason(cause: RemovalCause, notice: Option<&str>, language: Language) -> ReasonText {
+    let mut reason =
+        language.reason_with_code(&Reason::Removed { cause }, Vocabulary::Kubernetes, Timestamp(0));
+    if cause == RemovalCause::Reclaimed
+        && let Some(notice) = notice
+    {
+        notice.clone_into(&mut reason.text);
+    }
+    reason
+}
+
+/// A pod's name, followed by its controller in parentheses.
+pub(crate) fn pod_label(name: &str, owner: Option<&str>) -> String {
+    match owner {
+        Some(owner) => format!("{name} ({owner})"),
+        None => name.to_owned(),
     }
 }
 
@@ -156,6 +216,9 @@ fn rebuild_entries(disruption: &Disruption) -> Vec<JournalRecord> {
             events.push(DisruptionEvent::drain(disruption, node).entry(at));
         }
         for pod in &node.pods {
+            if let Some(at) = pod.left_at {
+                events.push(DisruptionEvent::departure(disruption.reason, node, pod).entry(at));
+            }
             let Some(at) = pod.evicted_at else { continue };
             let eviction = DisruptionEvent::Eviction {
                 node: node.name.clone(),

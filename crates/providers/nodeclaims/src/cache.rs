@@ -100,6 +100,7 @@ fn trim_claim(claim: Value) -> DynamicObject {
     let metadata = &claim["metadata"];
     let metadata = ObjectMeta {
         name: metadata["name"].as_str().map(str::to_owned),
+        uid: metadata["uid"].as_str().map(str::to_owned),
         creation_timestamp: Deserialize::deserialize(&metadata["creationTimestamp"]).ok(),
         deletion_timestamp: Deserialize::deserialize(&metadata["deletionTimestamp"]).ok(),
         labels: Some(select_strings(&metadata["labels"], &LABELS)),

@@ -284,11 +284,7 @@ fn termination_notice(claim: &DynamicObject) -> TerminationNotice {
         .get(TERMINATION_TIMESTAMP)
         .and_then(|text| text.parse().ok())
         .map(ostler_kube_client::timestamp);
-    TerminationNotice {
-        at,
-        reason: "its NodeClaim was deleted, for example after a spot interruption".to_owned(),
-        is_request: false,
-    }
+    TerminationNotice { at, reason: "its NodeClaim was deleted".to_owned(), is_request: false }
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use crate::claim::{
     to_machine,
 };
 use crate::converted::ConvertedPools;
+use crate::deletion::DeletionCauses;
 use crate::launch::{Outcome, Refusal, failure_scope, wait_for_launch};
 use crate::template::Template;
 use async_trait::async_trait;
@@ -52,6 +53,7 @@ pub struct NodeClaimsProvider {
     cache: Arc<KarpenterCache>,
     /// The state of the pools that were converted from Karpenter NodePools.
     converted_pools: ConvertedPools,
+    deletion_causes: DeletionCauses,
     /// [`LAUNCH_WAIT`], unless overridden.
     launch_wait: Duration,
     /// [`GIVE_UP_AFTER`], unless overridden.
@@ -92,6 +94,7 @@ impl NodeClaimsProvider {
             client,
             claims,
             cache,
+            deletion_causes: DeletionCauses::default(),
             launch_wait: LAUNCH_WAIT,
             give_up_after: GIVE_UP_AFTER,
             has_check_warned_of_watch: AtomicBool::new(false),
@@ -329,6 +332,8 @@ impl Provider for NodeClaimsProvider {
                 None => {}
             }
         }
+
+        self.deletion_causes.explain(&self.claims, &claims, &mut listing.instances).await;
 
         let updated = self
             .converted_pools

@@ -1,18 +1,18 @@
-//! The archived record of a disruption: Kubernetes nodes that Ostler drained together, and the pods that it evicted.
+//! The archived record of a disruption: Kubernetes nodes that were removed together, and the pods that had to leave.
 //!
 //! An *offering* is one kind of machine in a pool. An *instance record* is Ostler's stored state of one machine.
 
 use ostler_model::{InstanceId, NodeId, OfferingId, Price, RemovalCause, Timestamp, WorkloadId};
 use serde::{Deserialize, Serialize};
 
-/// Nodes that Ostler drained for one reason, with their pods and what replaced them.
+/// Nodes that were drained or lost for one reason, with their pods and what replaced them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Disruption {
     /// The cluster's name in the configuration.
     pub workload: WorkloadId,
-    /// When the first drain began.
+    /// When the first drain began, or when Ostler found that the node was gone.
     pub began_at: Timestamp,
-    /// Why the nodes were drained.
+    /// Why the nodes were removed.
     pub reason: RemovalCause,
     /// The affected nodes, beginning with the one that was drained first.
     pub nodes: Vec<DisruptedNode>,
@@ -38,6 +38,9 @@ pub struct DisruptedNode {
     /// When the node's drain began, if it has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drained_at: Option<Timestamp>,
+    /// The provider's reason, if it has announced the end of the machine, such as `spot interruption`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notice: Option<String>,
     /// The pods that had to leave the node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pods: Vec<DisruptedPod>,
@@ -69,6 +72,9 @@ pub struct DisruptedPod {
     /// crashed before it recorded the time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evicted_at: Option<Timestamp>,
+    /// When Ostler found that the pod had left a node whose removal was not Ostler's choice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left_at: Option<Timestamp>,
 }
 
 /// A machine that was launched for the pods of a disruption.

@@ -1,15 +1,14 @@
 //! Lets `ostler explain` find pods and nodes that no longer exist, by searching the archive of disruptions.
 //!
-//! A *disruption* is the drain of one or more Kubernetes nodes, with the evicted pods and the replacement nodes. The
+//! A *disruption* is the drain or the loss of one or more Kubernetes nodes, with their pods and replacements. The
 //! *archive* keeps each disruption for [`RETENTION`].
 
 use super::find::{ExplainQuery, SearchResult, find, find_exactly, pod_name_matches};
 use super::{ExplainedReason, Explanation, Fact, SHOWN_MAX};
-use crate::disruptions::replacement_label;
+use crate::disruptions::{pod_label, removal_reason, replacement_label};
 use crate::humanize::format_utc;
 use crate::language::{Language, tr};
 use ostler_model::{Millis, Timestamp, pluralize};
-use ostler_planner::{Reason, Vocabulary};
 use ostler_wire::archive::{Archive, RETENTION};
 use ostler_wire::{DisruptedNode, DisruptedPod, Disruption, NodeOutcome, Status};
 use serde::{Deserialize, Serialize};
@@ -177,8 +176,11 @@ fn explain_participant(
         Participant::Node(node) => ("node", node.name.as_str()),
         Participant::Replacement(name) => ("node", *name),
     };
-    let why =
-        language.reason_with_code(&Reason::Removed { cause: disruption.reason }, Vocabulary::Kubernetes, now);
+    let notice = match participant {
+        Participant::Pod(node, _) | Participant::Node(node) => node.notice.as_deref(),
+        Participant::Replacement(_) => None,
+    };
+    let why = removal_reason(disruption.reason, notice, language);
     Explanation {
         kind: "disruption",
         term,
@@ -211,6 +213,22 @@ fn summary(
                 language,
                 "evicted by Ostler {when} from node {name}",
                 "{when}に Ostler がノード {name} から退避"
+            )
+        }
+        Participant::Pod(DisruptedNode { name, .. }, DisruptedPod { left_at: Some(at), .. }) => {
+            let when = when(Some(*at));
+            tr!(
+                language,
+                "left node {name} {when}, as that node was removed; no eviction by Ostler is recorded",
+                "{when}に、ノード {name} の削除に伴ってなくなった。Ostler による退避の記録はない"
+            )
+        }
+        Participant::Node(DisruptedNode { drained_at: None, outcome: NodeOutcome::Removed, .. }) => {
+            let when = when(None);
+            tr!(
+                language,
+                "removed {when}, without a drain by Ostler",
+                "{when}に、Ostler のドレインなしで削除された"
             )
         }
         Participant::Pod(DisruptedNode { name, drained_at, .. }, _) => {
@@ -269,8 +287,9 @@ fn disruption_facts(disruption: &Disruption, participant: &Participant<'_>, lang
 
     let pods = disruption.nodes.iter().flat_map(|node| &node.pods);
     let (evicted, others): (Vec<_>, Vec<_>) = pods.partition(|pod| pod.evicted_at.is_some());
-    facts.extend(fact_list(["evicted", "退避した Pod"], evicted.into_iter().map(pod_label), language));
-    facts.extend(fact_list(["other pod", "その他の Pod"], others.into_iter().map(pod_label), language));
+    let label = |pod: &DisruptedPod| pod_label(&pod.name, pod.owner.as_deref());
+    facts.extend(fact_list(["evicted", "退避した Pod"], evicted.into_iter().map(label), language));
+    facts.extend(fact_list(["other pod", "その他の Pod"], others.into_iter().map(label), language));
     facts
 }
 
@@ -283,12 +302,4 @@ fn fact_list(name: [&'static str; 2], values: impl Iterator<Item = String>, lang
         values.push(tr!(language, "… and {more} more", "… ほか {more} 件"));
     }
     values.into_iter().map(|value| Fact::new(language.pick(name), value)).collect()
-}
-
-/// The pod's name, followed by its controller in parentheses.
-fn pod_label(pod: &DisruptedPod) -> String {
-    match &pod.owner {
-        Some(owner) => format!("{} ({owner})", pod.name),
-        None => pod.name.clone(),
-    }
 }

@@ -17,7 +17,7 @@ const SIGNS = [
   { codes: /^action$/, mark: "›", kind: "action" },
   { codes: /^launch_/, mark: "+", kind: "coming" },
   { codes: /^node_joined/, mark: "✓", kind: "ready" },
-  { codes: /^removed|^disruption$|^evicted$/, mark: "−", kind: "leaving" },
+  { codes: /^removed|^disruption$|^evicted$|^pod_left$/, mark: "−", kind: "leaving" },
   { codes: /^/, mark: "·", kind: "" },
 ];
 const sign = (line) => SIGNS.find(({ codes }) => codes.test(line.code));
@@ -98,7 +98,7 @@ export function about({ subject, code, message: text, ja, workload }) {
   // The message of a step begins with the pool of the machine.
   if (kind === "instance") return [machineName(subject), { text: text.replace(/^\S+: /, ""), ja }];
   // The message of a disruption has the names in it.
-  if (code === "disruption" || code === "evicted") return ["", message];
+  if (["disruption", "evicted", "pod_left"].includes(code)) return ["", message];
   const pod = kind === "demand" && /^pods? (?:like )?(\S+) /.exec(id);
   return [pod ? podName(pod[1]) : kind === "node" ? machineName(subject) : id, message];
 }

@@ -32,7 +32,7 @@ use crate::run::request_broker::{RequestBroker, WorkloadRequest};
 use crate::run::sources::Pollers;
 use crate::run::store_writer::StoreWriter;
 use crate::status::admin::ACTIONS_MAX;
-use crate::status::archive::{ArchiveSaver, ClusterView};
+use crate::status::archive::{ArchiveSaver, ClusterView, termination_notices};
 use crate::status::messages;
 use crate::status::status_store::StatusStore;
 use ostler_config::Configuration;
@@ -466,7 +466,9 @@ impl MainLoop {
             // `memory` is the planner's state, which a plan includes only if it has changed. `changes` are the removals
             // and replacements of nodes that are in progress.
             let changes = &plan.memory.as_ref().unwrap_or(&snapshot.memory).kube.changes;
-            let view = ClusterView { workload, cluster, records: &records, changes, report: &plan.report };
+            let notices = termination_notices(snapshot);
+            let view =
+                ClusterView { workload, cluster, notices, records: &records, changes, report: &plan.report };
             for line in self.status.archive.update_disruptions(&view) {
                 self.status.add_recent_line(line);
             }

@@ -18,14 +18,19 @@ fn noise(seed: (u64, u64), digits: usize) -> String {
 /// The nth disruption, one minute after the one before it. Its pods have long names, so that few fill a page.
 fn disruption(n: u64, pods: u64) -> Disruption {
     let at = START + Millis::secs(60 * n);
-    let pod =
-        |k| DisruptedPod { name: format!("shop/{}", noise((n, k), 240)), owner: None, evicted_at: Some(at) };
+    let pod = |k| DisruptedPod {
+        name: format!("shop/{}", noise((n, k), 240)),
+        owner: None,
+        evicted_at: Some(at),
+        left_at: None,
+    };
     let node = DisruptedNode {
         name: format!("node-{n}.example").into(),
         instance: format!("i-{n}").into(),
         offering: "general".into(),
         outcome: NodeOutcome::Removed,
         drained_at: Some(at),
+        notice: None,
         pods: (0..pods).map(pod).collect(),
     };
     let (workload, reason) = ("prod".into(), RemovalCause::Underused);

@@ -1,24 +1,30 @@
-//! Maintains the archive's record of each disruption: the drain of one or more Kubernetes nodes, with the evicted pods,
-//! the replacement nodes and the saving.
+//! Maintains the archive's record of each disruption: the drain or the loss of one or more Kubernetes nodes, with their
+//! pods, the replacement nodes and the saving.
 //!
 //! After each plan, the disruptions in progress are compared with the current *instance records*, Ostler's stored state
 //! of each machine. Nothing relies on having seen every step, so a new leader continues where the previous one stopped.
 //! An *offering* is a node's kind of machine, and determines its price.
 
+use super::known_nodes::{KnownNode, KnownNodes, pod_entry};
 use ostler_console::DisruptionEvent;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::kube::{Cluster, Pod};
-use ostler_model::{DrainMotive, InstanceId, NodeId, OfferingId, Price, Timestamp, WorkloadId};
-use ostler_planner::{ActiveChange, Report};
+use ostler_model::kube::Cluster;
+use ostler_model::{
+    CloudId, DrainMotive, InstanceId, NodeId, OfferingId, Price, RemovalCause, Timestamp, WorkloadId,
+};
+use ostler_planner::{ActiveChange, Report, Snapshot};
 use ostler_wire::{DisruptedNode, DisruptedPod, Disruption, NodeOutcome, Replacement};
 use ostler_workload::Eviction;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The state of a Kubernetes workload after a plan has taken effect.
 pub(crate) struct ClusterView<'a> {
     pub(crate) workload: &'a WorkloadId,
     /// The cluster as it was observed for the plan.
-    pub(crate) cluster: &'a Cluster,
+    pub(crate) cluster: &'a Arc<Cluster>,
+    /// The reason of each termination notice, by the provider's id of the machine. See [`termination_notices`].
+    pub(crate) notices: BTreeMap<&'a CloudId, &'a str>,
     pub(crate) records: &'a BTreeMap<&'a InstanceId, &'a Instance>,
     /// The removals and replacements of nodes that the planner has in progress. Each such *change* lists the `old`
     /// nodes that it drains, and the `new` machines that it launches for their pods.
@@ -26,31 +32,70 @@ pub(crate) struct ClusterView<'a> {
     pub(crate) report: &'a Report,
 }
 
+/// The reasons of the termination notices in the providers' listings, by machine.
+pub(crate) fn termination_notices(snapshot: &Snapshot) -> BTreeMap<&CloudId, &str> {
+    let machines = snapshot.listings.values().flat_map(|listing| listing.result.iter().flatten());
+    machines.filter_map(|machine| Some((&machine.id, machine.notice.as_ref()?.reason.as_str()))).collect()
+}
+
 /// The result of [`update`].
+#[derive(Default)]
 pub(super) struct Update {
     /// Whether any disruption was added or changed, so that the archive must be saved.
     pub(super) has_changed: bool,
-    /// The start time and the journal event of each drain that has begun since the last update.
-    pub(super) new_drains: Vec<(Timestamp, DisruptionEvent)>,
+    /// The drains that have begun and the pods that have left since the last update, each with its time.
+    pub(super) events: Vec<(Timestamp, DisruptionEvent)>,
 }
 
-/// Updates the workload's open disruptions, and adds the drains that are new.
-pub(super) fn update(disruptions: &mut Vec<Disruption>, view: &ClusterView<'_>) -> Update {
-    let mut has_changed = false;
-    for disruption in disruptions.iter_mut() {
-        if disruption.workload == *view.workload && disruption.is_in_progress() {
-            has_changed |= view.update_disruption(disruption);
+/// Updates the workload's open disruptions, and adds those that are new.
+pub(super) fn update(
+    disruptions: &mut Vec<Disruption>,
+    known: &mut KnownNodes,
+    view: &ClusterView<'_>,
+) -> Update {
+    let mut update = Update::default();
+    known.observe(view);
+
+    for record in view.records.values().filter(|record| is_draining(record)) {
+        if let Some(event) = view.record_drain(disruptions, record) {
+            update.events.push((record.since(), event));
+            update.has_changed = true;
         }
     }
 
-    let mut new_drains = Vec::new();
-    for record in view.records.values().filter(|record| is_draining(record)) {
-        if let Some(event) = view.record_drain(disruptions, record) {
-            new_drains.push((record.since(), event));
-            has_changed = true;
+    // A node that was running at the last update and is gone now was removed without a drain.
+    for (instance, node) in known.iter().filter(|(_, node)| node.was_running) {
+        if let Some(mut disruption) = view.removal_without_drain(instance, node) {
+            view.record_departures(disruption.reason, &mut disruption.nodes[0], node, &mut update);
+            if !disruption.nodes[0].pods.is_empty() {
+                disruptions.push(disruption);
+            }
         }
     }
-    Update { has_changed, new_drains }
+
+    for disruption in disruptions.iter_mut() {
+        if disruption.workload != *view.workload || !disruption.is_in_progress() {
+            continue;
+        }
+        update.has_changed |= view.update_disruption(disruption);
+        if !is_imposed(disruption.reason) {
+            continue;
+        }
+        for node in disruption.nodes.iter_mut().filter(|node| node.outcome != NodeOutcome::Kept) {
+            if let Some(known_node) = known.get(&node.instance) {
+                view.record_departures(disruption.reason, node, known_node, &mut update);
+            }
+        }
+    }
+
+    known.follow_records(view);
+    update
+}
+
+/// Whether a removal for this cause was not Ostler's choice, so that something else may have evicted the node's pods.
+const fn is_imposed(cause: RemovalCause) -> bool {
+    use RemovalCause::{NodeDead, NodeDraining, NodeLost, Reclaimed, Replaced, Unready, Vanished};
+    matches!(cause, Reclaimed | NodeDead | NodeDraining | NodeLost | Replaced | Unready | Vanished)
 }
 
 /// Adds an eviction to the newest disruption that has drained the pod's node. Returns the offering of that node, or
@@ -75,6 +120,7 @@ pub(super) fn record_eviction(
             name: eviction.pod.clone(),
             owner: eviction.owner.clone(),
             evicted_at,
+            left_at: None,
         }),
     }
     Some(node.offering.clone())
@@ -92,6 +138,7 @@ fn waiting_node(record: &Instance) -> Option<DisruptedNode> {
         offering: record.offering().clone(),
         outcome: NodeOutcome::Waiting,
         drained_at: None,
+        notice: None,
         pods: Vec::new(),
     })
 }
@@ -136,6 +183,75 @@ impl ClusterView<'_> {
         has_changed
     }
 
+    /// The finished disruption of a node that was running, and whose record no longer has it. Its list of pods is still
+    /// empty. `None` if the node is still in use, also under Karpenter.
+    fn removal_without_drain(&self, instance: &InstanceId, node: &KnownNode) -> Option<Disruption> {
+        let state = self.records.get(instance).map(|record| record.state());
+        if state.is_some_and(|state| state.node() == Some(&node.name)) {
+            return None;
+        }
+        // A record without a cause has lost its node, and is waiting for another.
+        let reason = state.and_then(|state| state.removal_cause()).unwrap_or(RemovalCause::NodeLost);
+        if reason == RemovalCause::HandedBack {
+            return None;
+        }
+
+        let removed = DisruptedNode {
+            name: node.name.clone(),
+            instance: instance.clone(),
+            offering: node.offering.clone(),
+            outcome: NodeOutcome::Removed,
+            drained_at: None,
+            notice: None,
+            pods: Vec::new(),
+        };
+        Some(Disruption {
+            workload: self.workload.clone(),
+            began_at: self.report.at,
+            reason,
+            nodes: vec![removed],
+            replacements: Vec::new(),
+            saving: None,
+        })
+    }
+
+    /// Records the provider's notice for a node, and the pods that have left the node without an eviction by Ostler.
+    fn record_departures(
+        &self,
+        cause: RemovalCause,
+        node: &mut DisruptedNode,
+        known: &KnownNode,
+        update: &mut Update,
+    ) {
+        if known.notice.is_some() && node.notice != known.notice {
+            node.notice.clone_from(&known.notice);
+            update.has_changed = true;
+        }
+
+        // Pods that have left a node before Ostler chose to remove it were not disrupted.
+        let mut departed = if is_imposed(cause) { known.departed.clone() } else { Vec::new() };
+        // The pods of a node that is gone are lost with it, although Kubernetes lists them for a while.
+        if node.outcome == NodeOutcome::Removed {
+            for pod in &self.cluster.pods {
+                if pod.node.as_ref() == Some(&node.name) && !pod.is_daemon_or_mirror() {
+                    departed
+                        .push(DisruptedPod { left_at: Some(self.report.at), ..pod_entry(self.cluster, pod) });
+                }
+            }
+        }
+
+        for pod in departed {
+            match node.pods.iter_mut().find(|listed| listed.name == pod.name) {
+                Some(listed) if listed.evicted_at.is_some() || listed.left_at.is_some() => continue,
+                Some(listed) => listed.left_at = pod.left_at,
+                None => node.pods.push(pod.clone()),
+            }
+            let event = DisruptionEvent::departure(cause, node, &pod);
+            update.events.push((pod.left_at.unwrap_or(self.report.at), event));
+            update.has_changed = true;
+        }
+    }
+
     /// What has become of a disrupted node, judged by its instance record. `Removed` and `Kept` are final.
     fn current_outcome(&self, node: &DisruptedNode) -> NodeOutcome {
         if matches!(node.outcome, NodeOutcome::Removed | NodeOutcome::Kept) {
@@ -176,6 +292,8 @@ impl ClusterView<'_> {
         node.outcome = NodeOutcome::Draining;
         node.drained_at = Some(record.since());
         node.pods = self.movable_pods(&node.name);
+        let machine = record.state().cloud_id();
+        node.notice = machine.and_then(|machine| self.notices.get(machine)).map(|&notice| notice.to_owned());
 
         let node = node.clone();
         Some(DisruptionEvent::drain(disruption, &node))
@@ -232,16 +350,11 @@ impl ClusterView<'_> {
 
     /// The pods on a node that a drain has to move, as entries that are not evicted yet.
     fn movable_pods(&self, node: &NodeId) -> Vec<DisruptedPod> {
-        let entry = |pod: &Pod| DisruptedPod {
-            name: format!("{}/{}", self.cluster.spec(pod.spec).map_or("", |spec| &spec.namespace), pod.name),
-            owner: pod.owner.as_ref().map(|owner| format!("{}/{}", owner.kind, owner.name)),
-            evicted_at: None,
-        };
         self.cluster
             .pods
             .iter()
             .filter(|pod| pod.node.as_ref() == Some(node) && pod.is_movable())
-            .map(entry)
+            .map(|pod| pod_entry(self.cluster, pod))
             .collect()
     }
 }

@@ -4,18 +4,22 @@
 //! The main loop updates the archive in memory through the [`ArchiveRecorder`], and the [`ArchiveSaver`] stores it in
 //! the background. Drains and evictions also become journal entries, which are written with the workload's next commit.
 //!
-//! A *disruption* is the drain of one or more Kubernetes nodes. The *journal* is the log of decisions in Ostler's
-//! store. The archive's `head` is the part that still changes: the daily costs, the current prices and the recent
-//! disruptions.
+//! A *disruption* is the drain or the loss of one or more Kubernetes nodes. The *journal* is the log of decisions in
+//! Ostler's store. The archive's `head` is the part that still changes: the daily costs, the current prices and the
+//! recent disruptions.
 
 mod costs;
 mod disruptions;
+mod known_nodes;
 mod saver;
+#[cfg(test)]
+mod tests;
 
-pub(crate) use disruptions::ClusterView;
+pub(crate) use disruptions::{ClusterView, termination_notices};
 pub(crate) use saver::ArchiveSaver;
 
 use crate::clock::now;
+use known_nodes::KnownNodes;
 use ostler_console::{DisruptionEvent, JournalLine, hourly_price};
 use ostler_model::{Millis, NodeId, OfferingId, Price, Timestamp, WorkloadId};
 use ostler_planner::{PoolReport, Report};
@@ -47,6 +51,8 @@ struct State {
     storage_error: Option<String>,
     /// The journal entries that wait for the next commit of each workload.
     pending_entries: BTreeMap<WorkloadId, Vec<JournalEntry>>,
+    /// The recent pods of each workload's nodes. They are not stored.
+    known_nodes: BTreeMap<WorkloadId, KnownNodes>,
     /// The cost since this process became the leader, by workload and pool, for the metrics.
     costs: BTreeMap<(String, String), u64>,
 }
@@ -58,6 +64,7 @@ impl Default for ArchiveRecorder {
             save_at: None,
             storage_error: None,
             pending_entries: BTreeMap::new(),
+            known_nodes: BTreeMap::new(),
             costs: BTreeMap::new(),
         }))
     }
@@ -88,16 +95,19 @@ impl ArchiveRecorder {
         self.0.lock().accrue_costs(workload);
     }
 
-    /// Updates the disruptions after a plan. Returns a journal line for each drain that has begun.
+    /// Updates the disruptions after a plan. Returns a journal line for each drain that has begun, and for each pod
+    /// that has left a node whose removal was not Ostler's choice.
     pub(crate) fn update_disruptions(&self, view: &ClusterView<'_>) -> Vec<JournalLine> {
         let mut state = self.0.lock();
-        let update = disruptions::update(&mut state.archive.head.recent, view);
+        let State { archive, known_nodes, .. } = &mut *state;
+        let known = known_nodes.entry(view.workload.clone()).or_default();
+        let update = disruptions::update(&mut archive.head.recent, known, view);
         if update.has_changed {
             state.save_within(Millis(0));
         }
 
         let mut lines = Vec::new();
-        for (at, event) in &update.new_drains {
+        for (at, event) in &update.events {
             lines.push(state.report_event(view.workload, event, *at));
         }
         lines
