@@ -345,7 +345,7 @@ fn print_footnotes(
     if let Some(autoscaler) = converted_from {
         out.line(messages::converted_settings_note(autoscaler))?;
     } else if args.file.is_none() {
-        out.line("The first line keeps the types that run now, and the size of each node group. It uses Ostler's defaults. -f uses the pools and settings of a file.")?;
+        out.line("The first line keeps the types that run now, and the size of each node group. It uses Ostler's defaults. Your own configuration (`ostler savings -f ostler.yaml`) may give another result.")?;
     }
     if has_prices {
         out.line(COMMITMENTS_NOTE)?;

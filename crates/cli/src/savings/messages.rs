@@ -108,11 +108,14 @@ impl Comparison {
             && saving > 0.0
             && self.is_significant(saving)
         {
-            let idle = format_amount(sources.idle_nodes);
-            let packing = format_amount(sources.tighter_packing);
-            let types = format_amount(sources.other_types);
-            let saving = self.format_with_unit(saving);
-            lines.push(format!("The saving of {saving} comes from idle nodes ({idle}), tighter packing ({packing}) and other types ({types})."));
+            lines.push(self.saving_sources(
+                saving,
+                [
+                    ("removing idle nodes", sources.idle_nodes),
+                    ("tighter packing", sources.tighter_packing),
+                    ("other types", sources.other_types),
+                ],
+            ));
         }
         for cause in ostler.tied_up.iter().filter(|cause| self.is_significant(cause.amount)).take(CAUSES_MAX)
         {
@@ -124,6 +127,26 @@ impl Comparison {
             ));
         }
         lines
+    }
+
+    /// The sentence that splits a saving into its sources. A negative source is named as an extra cost.
+    fn saving_sources(&self, saving: f64, sources: [(&str, f64); 3]) -> String {
+        let mut gains = Vec::new();
+        let mut loss = 0.0;
+        for (source, amount) in sources {
+            if amount > 0.0 {
+                gains.push(format!("{source} ({})", format_amount(amount)));
+            } else {
+                loss -= amount;
+            }
+        }
+
+        let mut sentence =
+            format!("The saving of {} comes from {}", self.format_with_unit(saving), gains.join(", "));
+        if loss > 0.0 {
+            sentence += &format!(", less {} that Ostler spends elsewhere", format_amount(loss));
+        }
+        sentence + "."
     }
 
     /// The sentences below the headline: work left unserved, the effect of lifting restrictions, and missing data.
@@ -232,7 +255,7 @@ impl Comparison {
             lines.push("To compare costs, pass --prices, or give each pool a price.".to_owned());
         }
         if !self.has_settings {
-            lines.push("The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.".to_owned());
+            lines.push("The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. Your own configuration (`ostler savings -f ostler.yaml`) may give another result.".to_owned());
         }
         if let Some(autoscaler) = self.converted_from {
             lines.push(converted_settings_note(autoscaler).to_owned());
@@ -320,10 +343,10 @@ fn format_two_units(count: u64, unit: &str, remainder: u64, smaller_unit: &str) 
 pub(crate) const fn converted_settings_note(from: Autoscaler) -> &'static str {
     match from {
         Autoscaler::Karpenter => {
-            "The first line uses the settings that Ostler converts from your NodePools. -f uses those of a file."
+            "The first line uses the settings that Ostler converts from your NodePools. Your own configuration (`ostler savings -f ostler.yaml`) may give another result."
         }
         Autoscaler::ClusterAutoscaler => {
-            "The first line uses the settings that Ostler converts from Cluster Autoscaler. -f uses those of a file."
+            "The first line uses the settings that Ostler converts from Cluster Autoscaler. Your own configuration (`ostler savings -f ostler.yaml`) may give another result."
         }
     }
 }

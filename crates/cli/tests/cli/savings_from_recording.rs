@@ -61,7 +61,7 @@ fn an_hour_side_by_side_with_another_file() {
         Prices: your own prices
         Machines are billed from their launch. Spot interruptions and refused launches are not simulated.
         Unserved work waited for longer than two boots, and never got a node.
-        The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.
+        The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. Your own configuration (`ostler savings -f ostler.yaml`) may give another result.
         Savings Plans and Reserved Instances are not known, so their machines count at these prices too.
         In the first line, a pod runs on spot, Arm or burstable machines only if it did.
         Ostler's figures are from a simulation. In live tests, its bill was off by up to 4%, and its evictions by up to a factor of four.
@@ -85,7 +85,7 @@ fn without_prices_core_hours_are_compared() {
         Machines are billed from their launch. Spot interruptions and refused launches are not simulated.
         Unserved work waited for longer than two boots, and never got a node.
         To compare costs, pass --prices, or give each pool a price.
-        The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.
+        The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. Your own configuration (`ostler savings -f ostler.yaml`) may give another result.
         Ostler's figures are from a simulation. In live tests, its bill was off by up to 4%, and its evictions by up to a factor of four.
         --- exit 0
     "#]]);
@@ -234,7 +234,7 @@ fn gaps_and_damaged_files_cost_only_their_own_time() {
         Prices: your own prices
         Machines are billed from their launch. Spot interruptions and refused launches are not simulated.
         Unserved work waited for longer than two boots, and never got a node.
-        The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.
+        The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. Your own configuration (`ostler savings -f ostler.yaml`) may give another result.
         Savings Plans and Reserved Instances are not known, so their machines count at these prices too.
         In the first line, a pod runs on spot, Arm or burstable machines only if it did.
         Ostler's figures are from a simulation. In live tests, its bill was off by up to 4%, and its evictions by up to a factor of four.
@@ -356,7 +356,7 @@ fn a_node_group_keeps_its_size_and_waiting_pods_wait() {
         Prices: your own prices
         Machines are billed from their launch. Spot interruptions and refused launches are not simulated.
         Unserved work waited for longer than two boots, and never got a node.
-        The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.
+        The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. Your own configuration (`ostler savings -f ostler.yaml`) may give another result.
         Savings Plans and Reserved Instances are not known, so their machines count at these prices too.
         In the first line, a pod runs on spot, Arm or burstable machines only if it did.
         Ostler's figures are from a simulation. In live tests, its bill was off by up to 4%, and its evictions by up to a factor of four.
