@@ -80,6 +80,7 @@ nav:
       - reference/scenarios.md
       - reference/stores.md
       - reference/actions.md
+      - reference/status.md
       - reference/web-console.md
       - reference/api.md
       - reference/metrics.md

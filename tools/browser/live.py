@@ -105,7 +105,7 @@ def only_the_admin_acts(console):
 
 def protect_cap_and_pause(console):
     page = console.page
-    page.press(".machine .link", "Enter")
+    page.press(".machine [data-key=name]", "Enter")
     act(page, "protect", token=ADMIN)
     expect(page.locator("#why .because")).to_contain_text("protected by an operator")
     page.wait_for_selector("[data-action=unprotect]")
@@ -118,8 +118,11 @@ def protect_cap_and_pause(console):
     assert submit(page, max="2") == 204
     expect(page.locator("dialog")).to_have_count(0)
     page.keyboard.press("Escape")
+    act(page, "pause_disruption")
+    expect(console.log("action").first).to_contain_text("paused disruption")
+    page.wait_for_selector("[data-action=resume]")
     act(page, "pause")
-    expect(console.log("action")).to_have_count(3)
+    expect(console.log("action")).to_have_count(4)
 
 
 def all_of_it_still_applies(console, cluster):
@@ -128,13 +131,13 @@ def all_of_it_still_applies(console, cluster):
     expect(page.locator(".machine")).to_contain_text("protected by an operator")
     expect(page.locator(".pool header")).to_contain_text("1 of 0–2 · capped at 2")
     page.fill("#search", "operator")
-    expect(console.log("action")).to_have_count(3)
+    expect(console.log("action")).to_have_count(4)
     cluster.scale_to(3)
     console.expect(waits=1)
     page.reload()  # it does not ask for the token again
     page.click("#language")
     page.fill("#search", "管理者が")
-    expect(page.locator("#journal li")).to_have_count(3)
+    expect(page.locator("#journal li")).to_have_count(4)
     expect(page.locator("#problems")).to_contain_text("一時停止中")
     page.click("#language")
     act(page, "resume", token=ADMIN)

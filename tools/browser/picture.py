@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Takes the picture of the README: the demo while a machine boots.
+"""Takes the picture of the README: the demo's first world while its load falls, without the demo's controls.
 
 usage: picture.py OSTLER FILE
 """
@@ -8,16 +8,16 @@ import sys
 
 from page import Demo, chromium, served
 
+STEPS = 12
+
 
 def main(ostler, file):
     with served([ostler, "demo", "--no-browser"]) as address, chromium() as browser:
-        demo = Demo(browser, address, size=(1280, 776), scale=1.5)
-        demo.press("add small", 5)
-        demo.step(5)
-        demo.press("add large", 2)
+        demo = Demo(browser, address, size=(1366, 768), scale=1.5)
+        demo.step(STEPS)
         demo.press("add huge")
-        demo.step(2)
-        demo.press("add small")
+        demo.step()
+        demo.page.evaluate("document.getElementById('stage').style.display = 'none'")
         demo.page.evaluate("document.activeElement.blur()")
         demo.page.wait_for_timeout(500)
         demo.page.screenshot(path=file)

@@ -10,6 +10,7 @@ import time
 from pathlib import Path
 
 import live
+import nodes
 from page import Demo, accessible, chromium, served
 from playwright.sync_api import expect
 
@@ -17,10 +18,10 @@ from playwright.sync_api import expect
 WORDS = {
     "en": {"empty": "empty", "ready_in": "ready in 3 ticks", "for_pods": "new node for pending pods", "joined": "node joined the cluster",
            "moved": "its pods fit on other nodes", "too_large": "does not fit any node pool", "impossible": "fits no node",
-           "no_place": "fits on no other node", "advice": "request at most"},
+           "no_place": "fits on no other node", "advice": "request at most", "closed": "closed to new pods"},
     "ja": {"empty": "空", "ready_in": "あと 3 周期で起動", "for_pods": "Pending の Pod のためにノードを追加", "joined": "クラスタに参加",
            "moved": "載っている Pod も他へ移せる", "too_large": "増やさない", "impossible": "どのノードにも収まらない",
-           "no_place": "行き先がない", "advice": "以下にする"},
+           "no_place": "行き先がない", "advice": "以下にする", "closed": "新しい Pod を避けている"},
 }
 
 
@@ -82,6 +83,19 @@ def too_large(demo, words):
     demo.page.keyboard.press("Escape")
     demo.press("remove", 2)
     demo.step_until("the empty machine goes", ready=1, coming=0, waits=0)
+
+
+def cluster(demo, words):
+    """The first world is a table, in which nodes are closed and replaced, and a PodDisruptionBudget keeps others."""
+    demo.enter("cluster")
+    unseen = {words["closed"], "PodDisruptionBudget"}
+    for _ in range(50):
+        demo.step()
+        table = demo.page.text_content("table.nodes")
+        unseen = {text for text in unseen if text not in table}
+        if not unseen and demo.log("launch_replacement").count():
+            return
+    raise AssertionError(f"not shown within 50 steps: {unseen or 'a replacement'}")
 
 
 def layers(demo, _):
@@ -158,7 +172,7 @@ def main(ostler):
     with served([ostler, "demo", "--no-browser"]) as address, chromium() as browser:
         for language, words in WORDS.items():
             demo = Demo(browser, address, language)
-            for play in (tutorial, too_large, layers, placeholders, fragmentation, sold_out, earlier_version):
+            for play in (cluster, tutorial, too_large, layers, placeholders, fragmentation, sold_out, earlier_version):
                 began = time.monotonic()
                 if play is tutorial:
                     demo.enter("tutorial")
@@ -176,6 +190,7 @@ def main(ostler):
             print(f"{theme} theme, {size[0]} px wide: ok", flush=True)
             demo.page.close()
         live.play(browser, ostler)
+        nodes.play(browser, ostler)
 
 
 if __name__ == "__main__":

@@ -50,7 +50,7 @@ def leader() -> Object:
 
 
 def status() -> str:
-    return kubectl("exec", NAMESPACE, name_of(leader()), "--", "ostler", "status")
+    return kubectl("exec", NAMESPACE, name_of(leader()), "--", "ostler", "status", "-v")
 
 
 class Trial:

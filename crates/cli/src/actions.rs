@@ -10,10 +10,10 @@ use crate::api::Api;
 use crate::args::{Format, FormatArgs, TargetArgs};
 use crate::exit::{CliError, Exit, print_stderr};
 use crate::output::Output;
-use crate::status::id_prefix;
 use crate::{local_config, progress};
 use clap::Args;
 use ostler_console::explain::kind_and_name;
+use ostler_console::short_node_name;
 use ostler_lifecycle::StateName;
 use ostler_model::{InstanceId, OfferingId, Timestamp, WorkloadId};
 use ostler_planner::{Action, InstanceReport, Vocabulary};
@@ -288,9 +288,20 @@ fn find_instances<'s>(workload: &'s WorkloadStatus, name: &str) -> impl Iterator
         record.instance.as_str() == name
             || record.cloud.as_ref().is_some_and(|id| id.as_str() == name)
             || record.node.as_ref().is_some_and(|id| {
-                id.as_str() == name || id_prefix(id.as_str()) == name || at_address.contains(id)
+                id.as_str() == name
+                    || short_node_name(id.as_str()) == name
+                    || id_prefix(id.as_str()) == name
+                    || at_address.contains(id)
             })
     })
+}
+
+/// The first twelve characters of an id that is longer than 40 bytes. A shorter id is returned whole.
+fn id_prefix(id: &str) -> &str {
+    match id.char_indices().nth(12) {
+        Some((end, _)) if id.len() > 40 => &id[..end],
+        _ => id,
+    }
 }
 
 /// Returns the only element of `matches`, or an error that `name` is unknown or ambiguous. `describe` formats a match

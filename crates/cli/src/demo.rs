@@ -35,7 +35,7 @@ pub(crate) fn demo(args: &DemoArgs, out: &mut Output) -> Result<Exit, CliError> 
         })?;
         let url = format!("http://{}/", listener.local_addr().unwrap_or(listen_address));
         out.line(&format!("The demo runs at {url} until you press Ctrl-C."))?;
-        out.line("Its clock is paused. Add a few pods, and then press Run.")?;
+        out.line("Its clock is paused. Press Run to start it.")?;
         out.flush()?;
         if !args.no_browser {
             open_browser(&url);

@@ -5,10 +5,11 @@ use clap::Command;
 use std::fmt::Write;
 
 /// The title and the subcommands of each group.
-const GROUPS: [(&str, &[&str]); 3] = [
-    ("Try", &["demo", "savings"]),
-    ("Set up", &["init", "check", "run", "handover"]),
-    ("Operate", &["status", "explain", "journal", "pause"]),
+const GROUPS: [(&str, &[&str]); 4] = [
+    ("Try", &["demo", "savings", "record"]),
+    ("Set up", &["init", "check", "handover"]),
+    ("Run", &["run", "start", "stop", "down"]),
+    ("Operate", &["status", "explain", "journal", "pause", "resume"]),
 ];
 const NAMES_PER_LINE: usize = 10;
 

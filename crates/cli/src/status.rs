@@ -1,11 +1,14 @@
-//! `ostler status`: prints the problems, pools, nodes and pending demand of a running Ostler.
+//! `ostler status`: prints the problems, totals, pending demand, pools and nodes of a running Ostler.
 //!
-//! The JSON output is the API's status document. The text is rendered from the same [`View`] as the web console.
+//! The JSON output is the API's status document. The text is rendered from a [`View`] of that document.
 //!
 //! A *workload* is a cluster that Ostler scales, and its *demand* is the pending work. A *pool* is a configured group
 //! of machines, and an *offering* is one kind of machine that the pool can launch.
 
 mod daily_costs;
+mod details;
+mod layout;
+mod nodes;
 
 use crate::api::{Api, StatusResponse};
 use crate::args::{Format, FormatArgs, TargetArgs};
@@ -14,21 +17,25 @@ use crate::output::Output;
 use crate::table::table;
 use crate::terminal::ERROR;
 use clap::Args;
+use layout::{Layout, cut, omitted_note};
 use ostler_console::{
-    DemandView, MachineView, NodeView, PoolView, ProviderView, ReasonText, View, WorkloadView, view,
+    DemandView, NodeRow, NodeTable, PoolView, ProviderView, ReasonText, View, WorkloadView, node_table, view,
 };
-use ostler_lifecycle::StateName;
 use ostler_model::kube::NodePoolDifference;
 use ostler_model::pluralize;
+use ostler_wire::Status;
 use std::io;
 use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::Duration;
+use unicode_width::UnicodeWidthStr;
 
 /// How often `--watch` refreshes the output.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-/// How many rows of each list are shown without `--verbose`, so that a cluster of any size fits on a screen.
-const ROWS_MAX: usize = 10;
+/// The most terminal cells of the description of a request without `--verbose`.
+const DEMAND_COLUMNS_MAX: usize = 72;
+/// The most reasons that are shown for one request without `--verbose`.
+const DEMAND_REASONS_MAX: usize = 3;
 /// The reason code of shadow mode, in which Ostler only reports what it would do. The status reports that mode as a
 /// `hold`, a reason why the workload is not scaled. Unlike the other holds, it is a setting and not a problem.
 const SHADOW_CODE: &str = "shadow";
@@ -41,7 +48,7 @@ pub(crate) struct StatusArgs {
     file: Option<PathBuf>,
     #[command(flatten)]
     target: TargetArgs,
-    /// List everything, and add each node's address, machine type, idle time, usage and activity
+    /// List everything without cutting lines, and add offerings, record ids, and each node's address and activity
     #[arg(short, long)]
     verbose: bool,
     /// Refresh every second until interrupted
@@ -98,40 +105,44 @@ fn fetch_and_print(api: &Api, args: &StatusArgs, out: &mut Output) -> Result<(),
             if let Some(leader) = forwarded_to {
                 out.line(&format!("Standing by: {leader} leads, and this is its answer"))?;
             }
-            print_view(&view(&status), status.configuration.as_deref(), args.verbose, out)?;
-            daily_costs::print_table(&status, args.verbose, out)?;
-            if !status.differences.is_empty() {
-                out.line("")?;
-                out.heading(NodePoolDifference::HEADING)?;
-                out.lines(status.differences.iter().map(|difference| format!("  {difference}")))?;
-            }
+            print_status(&status, Layout::new(args.verbose), out)?;
         }
     }
     Ok(())
 }
 
-/// Prints the problems, then each workload, and then the providers.
-fn print_view(view: &View, configuration: Option<&str>, verbose: bool, out: &mut Output) -> io::Result<()> {
-    let limit = if verbose { usize::MAX } else { ROWS_MAX };
+/// Prints the problems, each workload, the providers, the daily costs, and the differences from Karpenter.
+fn print_status(status: &Status, layout: Layout, out: &mut Output) -> io::Result<()> {
+    let view = view(status);
     out.line(&format!("Ostler {}, running for {}", view.ostler, view.up))?;
-    if let Some(path) = configuration {
+    if let Some(path) = &status.configuration {
         out.line(&format!("Configuration: {path}"))?;
     }
-    print_problems(view, limit, out)?;
+    print_problems(&view, layout, out)?;
 
-    for workload in &view.workloads {
+    for (workload, workload_status) in view.workloads.iter().zip(&status.workloads) {
         out.line("")?;
-        print_workload(workload, verbose, limit, out)?;
+        print_workload(workload, &node_table(workload_status, status.at), layout, out)?;
     }
 
     let rows: Vec<_> = view.providers.iter().map(provider_row).collect();
     if !rows.is_empty() {
         out.line("")?;
     }
-    out.lines(table(0, &["PROVIDER", "MACHINES", "LISTED"], &rows))
+    out.lines(table(0, &["PROVIDER", "MACHINES", "LISTED"], &rows))?;
+    daily_costs::print_table(status, layout.is_verbose, out)?;
+
+    if !status.differences.is_empty() {
+        out.line("")?;
+        out.heading(NodePoolDifference::HEADING)?;
+        for difference in &status.differences {
+            out.lines(layout.wrap(2, &difference.to_string()))?;
+        }
+    }
+    Ok(())
 }
 
-fn print_problems(view: &View, limit: usize, out: &mut Output) -> io::Result<()> {
+fn print_problems(view: &View, layout: Layout, out: &mut Output) -> io::Result<()> {
     let problems = collect_problems(view);
     if problems.is_empty() {
         return Ok(());
@@ -143,12 +154,14 @@ fn print_problems(view: &View, limit: usize, out: &mut Output) -> io::Result<()>
         out.styled(ERROR, "Problems")?;
     }
     // A rejected configuration is one problem, with several lines for each of its errors.
-    let lines_max = limit.saturating_mul(2);
-    for problem in problems.iter().take(limit) {
-        out.lines(problem.lines().take(lines_max).map(indented))?;
+    let lines_max = layout.rows.saturating_mul(2);
+    for problem in problems.iter().take(layout.rows) {
+        for line in problem.lines().take(lines_max) {
+            out.lines(layout.wrap(2, line))?;
+        }
         out.lines(omitted_note(problem.lines().count(), lines_max))?;
     }
-    out.lines(omitted_note(problems.len(), limit))
+    out.lines(omitted_note(problems.len(), layout.rows))
 }
 
 /// Lists what needs an operator's attention, with the widest impact first: notices about Ostler itself, workloads that
@@ -201,94 +214,119 @@ fn workload_problems(workload: &WorkloadView) -> Vec<String> {
     problems
 }
 
-/// Prints a workload's heading and notes, and its tables of pools, machines, nodes and demand.
-fn print_workload(workload: &WorkloadView, verbose: bool, limit: usize, out: &mut Output) -> io::Result<()> {
+/// Prints a workload's heading, totals and notes, and its tables of demand, pools and nodes.
+fn print_workload(
+    workload: &WorkloadView,
+    nodes: &NodeTable,
+    layout: Layout,
+    out: &mut Output,
+) -> io::Result<()> {
     let WorkloadView { name, kind, observed, planned, .. } = workload;
     out.heading(&format!("Workload {name} ({kind}), observed {observed}, planned {planned}"))?;
-    if verbose && !workload.session.is_empty() {
-        out.line(&format!("  Session {}", workload.session))?;
+    // Before the first plan, every node would seem to be unmanaged.
+    if let Some(not_planned) = workload.not_planned {
+        return out.lines(layout.wrap(2, not_planned));
     }
-    if let Some(hold) = workload.hold.as_ref().filter(|hold| hold.code == SHADOW_CODE) {
-        out.line(&format!("  Nothing is launched or removed: {} [{}]", hold.text, hold.code))?;
-    }
-    out.lines(workload.shadow_actions.iter().take(limit).map(indented))?;
-    out.lines(omitted_note(workload.shadow_actions.len(), limit))?;
-    // A Polars scheduler's request, the cost of the last scale-up and of spare capacity, and the nodes that are pinned
-    // by pods that cannot be evicted.
-    out.lines(workload.target.iter().chain(&workload.last_launch).chain(&workload.headroom).map(indented))?;
-    out.lines(workload.pinned.iter().map(indented))?;
 
-    // The headers use the workload's own terms, such as "node type" for Ray. If the table is too long, pools without
-    // nodes are omitted first. An offering has the rank of its pool, so that the two stay together.
+    out.lines(layout.wrap(2, &nodes::summary_line(&nodes.totals, workload)))?;
+    print_notes(workload, layout, out)?;
+    print_demand(&workload.demand, layout, out)?;
+    print_pools(workload, &nodes.rows, layout, out)?;
+    nodes::print_table(&nodes.rows, workload, layout, out)?;
+    if layout.is_verbose {
+        details::print_tables(workload, layout, out)?;
+    }
+    Ok(())
+}
+
+/// Prints what a shadow would do, a Polars scheduler's request, the cost of spare capacity, and the nodes that are
+/// pinned by pods that cannot be evicted.
+fn print_notes(workload: &WorkloadView, layout: Layout, out: &mut Output) -> io::Result<()> {
+    if let Some(hold) = workload.hold.as_ref().filter(|hold| hold.code == SHADOW_CODE) {
+        out.lines(layout.wrap(2, &format!("Nothing is launched or removed: {}", format_reason(hold))))?;
+    }
+    layout.print_list(&workload.shadow_actions, out)?;
+
+    let mut notes: Vec<String> =
+        workload.target.iter().chain(&workload.headroom).chain(&workload.pinned).cloned().collect();
+    if layout.is_verbose {
+        notes.extend(workload.last_launch.clone());
+        if !workload.session.is_empty() {
+            notes.push(format!("Session {}", workload.session));
+        }
+    }
+    layout.print_list(&notes, out)
+}
+
+/// Prints the pending demand. Reasons that do not fit beside a request get lines of their own below it.
+fn print_demand(demand: &[DemandView], layout: Layout, out: &mut Output) -> io::Result<()> {
+    if demand.is_empty() {
+        return Ok(());
+    }
+    // If the table is too long, keep the demand that no pool can take.
+    let mut shown: Vec<&DemandView> = demand.iter().collect();
+    if shown.len() > layout.rows {
+        shown.sort_by_key(|demand| demand.unplaced == 0);
+        shown.truncate(layout.rows);
+    }
+
+    let what_columns = if layout.is_verbose { usize::MAX } else { DEMAND_COLUMNS_MAX };
+    let row = |demand: &&DemandView| {
+        vec![cut(&demand.what, what_columns), demand.count.to_string(), demand.state.clone()]
+    };
+    let lines = table(2, &["DEMAND", "COUNT", "STATE"], &shown.iter().map(row).collect::<Vec<_>>());
+    out.line("")?;
+    out.line(&lines[0])?;
+    for (line, demand) in lines[1..].iter().zip(&shown) {
+        let with_reasons = [std::slice::from_ref(line), &demand.why].concat().join("; ");
+        if with_reasons.width() <= layout.columns {
+            out.line(&with_reasons)?;
+            continue;
+        }
+
+        out.line(&cut(line, layout.columns))?;
+        for reason in demand.why.iter().take(DEMAND_REASONS_MAX) {
+            out.lines(layout.wrap(4, reason))?;
+        }
+        out.lines(omitted_note(demand.why.len(), DEMAND_REASONS_MAX).map(|note| format!("  {note}")))?;
+    }
+    out.lines(omitted_note(demand.len(), shown.len()))
+}
+
+/// Prints the bounds of each pool. Offerings are shown only with `--verbose`, or if an operator has capped them.
+fn print_pools(
+    workload: &WorkloadView,
+    nodes: &[NodeRow],
+    layout: Layout,
+    out: &mut Output,
+) -> io::Result<()> {
+    let mut used_pools = Vec::new();
+    let mut empty_pools = Vec::new();
+    for pool in &workload.pools {
+        let parent = parent_pool(pool, &workload.pools);
+        let previewed = nodes.iter().filter(|node| node.is_previewed && node.pool == pool.pool_name).count();
+        let row = if parent.is_none() {
+            pool_row(pool, previewed)
+        } else if layout.is_verbose || pool.capped {
+            offering_row(pool)
+        } else {
+            continue;
+        };
+
+        // If the table is too long, pools without nodes are left out first. An offering stays with its pool.
+        let is_empty = parent.unwrap_or(pool).states.is_empty() && previewed == 0;
+        if is_empty { empty_pools.push(row) } else { used_pools.push(row) }
+    }
+
+    // The headers use the workload's own terms, such as "node type" for Ray.
     let pool_header = workload.pool_term.to_uppercase();
     let nodes_header = format!("{}S", workload.node_term.to_uppercase());
-    let pools = workload.pools.iter().map(|row| match parent_pool(row, &workload.pools) {
-        Some(parent) => (parent.states.is_empty(), offering_row(row)),
-        None => (row.states.is_empty(), pool_row(row)),
-    });
-    print_ranked_table(out, &[&pool_header, "MIN", "MAX", &nodes_header], pools, limit)?;
-
-    let headers: &[&str] = if verbose {
-        &["ID", &pool_header, "STATE", "FOR", "LAUNCHED FOR", "MACHINE", "NODE", "REASON"]
-    } else {
-        &["ID", &pool_header, "STATE", "FOR", "NODE", "REASON"]
-    };
-    let machines =
-        workload.machines.iter().map(|machine| (machine_rank(machine), machine_row(machine, verbose)));
-    print_ranked_table(out, headers, machines, limit)?;
-
-    if verbose {
-        let headers = ["NODE", &pool_header, "STATUS", "IDLE", "ADDRESS", "MACHINE TYPE", "USED", "ACTIVITY"];
-        print_ranked_table(out, &headers, workload.nodes.iter().map(|node| ((), node_row(node))), limit)?;
-    }
-
-    // If the table is too long, keep the demand that no pool can take.
-    let demand = workload.demand.iter().map(|demand| (demand.unplaced == 0, demand_row(demand)));
-    print_ranked_table(out, &["DEMAND", "COUNT", "STATE"], demand, limit)
-}
-
-/// Prints a table after an empty line. If it has more than `limit` rows, only those with the lowest rank are shown.
-fn print_ranked_table<Rank: Ord + Copy>(
-    out: &mut Output,
-    headers: &[&str],
-    rows: impl Iterator<Item = (Rank, Vec<String>)>,
-    limit: usize,
-) -> io::Result<()> {
-    let mut rows: Vec<_> = rows.collect();
-    let count = rows.len();
-    if count > limit {
-        rows.sort_by_key(|(rank, _)| *rank);
-    }
-    if count > 0 {
-        out.line("")?;
-    }
-    let shown: Vec<_> = rows.into_iter().take(limit).map(|(_, row)| row).collect();
-    out.lines(table(2, headers, &shown))?;
-    out.lines(omitted_note(count, limit))
-}
-
-/// Ranks failed machines first, then those that are starting or being removed, and running ones last.
-fn machine_rank(machine: &MachineView) -> u8 {
-    use StateName as S;
-    match machine.state {
-        S::AllocationFailed | S::AllocationTimedOut | S::InstallFailed | S::TerminationFailed => 0,
-        S::Running => 2,
-        _ => 1,
-    }
-}
-
-/// The line that says how many of `count` rows were omitted. `None` if all were shown.
-fn omitted_note(count: usize, limit: usize) -> Option<String> {
-    (count > limit).then(|| format!("  … and {} more; `ostler status -v` lists all", count - limit))
+    layout.print_table(&[&pool_header, "MIN", "MAX", &nodes_header], &[used_pools, empty_pools].concat(), out)
 }
 
 /// The message of a reason, followed by its code in brackets.
 fn format_reason(reason: &ReasonText) -> String {
     format!("{} [{}]", reason.text, reason.code)
-}
-
-fn indented(line: impl AsRef<str>) -> String {
-    format!("  {}", line.as_ref()).trim_end().to_owned()
 }
 
 /// If `row` is an offering of a pool with `requirements`, returns the row of that pool.
@@ -299,7 +337,7 @@ fn parent_pool<'p>(row: &PoolView, pools: &'p [PoolView]) -> Option<&'p PoolView
 /// The indented row of an offering. Its minimum and maximum are those of its pool, so they are left blank, unless an
 /// operator has capped the offering.
 fn offering_row(offering: &PoolView) -> Vec<String> {
-    let mut row = pool_row(offering);
+    let mut row = pool_row(offering, 0);
     row[0].insert_str(0, "  ");
     row[1].clear();
     if !offering.capped {
@@ -308,86 +346,18 @@ fn offering_row(offering: &PoolView) -> Vec<String> {
     row
 }
 
-fn pool_row(pool: &PoolView) -> Vec<String> {
-    let states: Vec<String> = pool.states.iter().map(|(state, count)| format!("{count} {state}")).collect();
+/// The row of a pool. In shadow mode, `karpenter_nodes` counts the nodes that a handover would bring into the pool.
+fn pool_row(pool: &PoolView, karpenter_nodes: usize) -> Vec<String> {
+    let mut states: Vec<String> =
+        pool.states.iter().map(|(state, count)| format!("{count} {state}")).collect();
+    if karpenter_nodes > 0 {
+        states.push(format!("{karpenter_nodes} under Karpenter"));
+    }
     let states = if states.is_empty() { "none".to_owned() } else { states.join(", ") };
     let max = if pool.capped { format!("{} (capped)", pool.max) } else { pool.max.to_string() };
     vec![pool.name.clone(), pool.min.to_string(), max, states]
 }
 
-fn machine_row(machine: &MachineView, verbose: bool) -> Vec<String> {
-    let mut row = vec![
-        machine.instance.clone(),
-        machine.pool.clone(),
-        machine.state.to_string(),
-        machine.since.clone(),
-    ];
-    let reason = machine.why.as_ref().map(|why| why.text.clone());
-    if verbose {
-        let cause = machine.launched_for.map(|cause| cause.to_string());
-        row.extend([
-            or_dash(cause.as_ref()),
-            or_dash(machine.cloud.as_ref()),
-            or_dash(machine.node.as_ref()),
-        ]);
-    } else {
-        row.push(machine.node.as_deref().map_or_else(|| "-".to_owned(), shorten_node_id));
-    }
-    row.push(or_dash(reason.as_ref()));
-    row
-}
-
-fn node_row(node: &NodeView) -> Vec<String> {
-    let name = if node.head { format!("{} (head)", node.node) } else { node.node.clone() };
-    vec![
-        name,
-        dash_if_empty(&node.pool),
-        node.status.clone(),
-        or_dash(node.idle.as_ref()),
-        dash_if_empty(&node.address),
-        dash_if_empty(&node.instance_type),
-        dash_if_empty(&node.used.join(", ")),
-        dash_if_empty(&node.activity.join("; ")),
-    ]
-}
-
-fn demand_row(demand: &DemandView) -> Vec<String> {
-    let state = [std::slice::from_ref(&demand.state), &demand.why].concat().join("; ");
-    vec![demand.what.clone(), demand.count.to_string(), state]
-}
-
 fn provider_row(provider: &ProviderView) -> Vec<String> {
     vec![provider.name.clone(), provider.machines.to_string(), provider.listed.clone()]
-}
-
-/// Shortens a Ray node id of 56 hex digits to twelve, which is enough to name it in other commands. Node names are kept
-/// whole, because those of one pool differ only at their ends.
-fn shorten_node_id(id: &str) -> String {
-    if id.bytes().all(|byte| byte.is_ascii_hexdigit()) { id_prefix(id) } else { id.to_owned() }
-}
-
-/// The first twelve characters of an id that is longer than 40 bytes. A shorter id is returned whole.
-pub(crate) fn id_prefix(id: &str) -> String {
-    match id.char_indices().nth(12) {
-        Some((end, _)) if id.len() > 40 => id[..end].to_owned(),
-        _ => id.to_owned(),
-    }
-}
-
-fn or_dash(text: Option<&String>) -> String {
-    text.map_or_else(|| "-".to_owned(), |text| dash_if_empty(text))
-}
-
-fn dash_if_empty(text: &str) -> String {
-    if text.is_empty() { "-".to_owned() } else { text.to_owned() }
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn only_the_ids_of_ray_are_shortened() {
-        let name = "ip-10-0-123-45.eu-west-1.compute.internal";
-        assert_eq!(super::shorten_node_id(name), name);
-        assert_eq!(super::shorten_node_id(&"0a".repeat(28)), "0a".repeat(6));
-    }
 }

@@ -227,8 +227,8 @@ def add_node_pool(server: ApiServer, name: str) -> None:
     server.put("nodepools", {"metadata": {"name": name}, "spec": spec, "status": {"conditions": conditions("Ready")}})
 
 
-def add_node(server: ApiServer, name: str, node_pool: str) -> None:
-    """An `m6i.xlarge` and its NodeClaim."""
+def add_node(server: ApiServer, name: str, node_pool: str, other_labels: Object | None = None) -> None:
+    """A node and its NodeClaim. It is an `m6i.xlarge`, unless `other_labels` name another type of that size."""
     labels = {
         "karpenter.sh/nodepool": node_pool,
         "karpenter.sh/capacity-type": "on-demand",
@@ -236,7 +236,7 @@ def add_node(server: ApiServer, name: str, node_pool: str) -> None:
         "kubernetes.io/os": "linux",
         "node.kubernetes.io/instance-type": "m6i.xlarge",
         "topology.kubernetes.io/zone": "us-east-1a",
-    }
+    } | (other_labels or {})
     provider_id = f"aws:///us-east-1a/i-{name}"
     size = {"cpu": "3920m", "memory": "14Gi", "pods": "58", "ephemeral-storage": "17Gi"}
     node = {
@@ -246,7 +246,7 @@ def add_node(server: ApiServer, name: str, node_pool: str) -> None:
     }
     claim = {
         "metadata": {
-            "name": f"{node_pool}-{name.rpartition('-')[2]}",
+            "name": f"{node_pool}-{name.removeprefix('ip-10-0-1-')}",
             "labels": labels,
             "ownerReferences": owned_by("karpenter.sh/v1", "NodePool", node_pool),
         },
@@ -291,14 +291,19 @@ def add_pending_pod(server: ApiServer) -> None:
     server.put("pods", merge_patch(pod("search-0", "general", 2), on_arm))
 
 
-def start() -> ApiServer:
-    """`general` has one node too many, and one that a pod keeps. `batch` runs two Jobs."""
+def start_without_nodes() -> ApiServer:
+    """A cluster that has only namespaces and a node class."""
     server = ApiServer()
     for namespace in ("kube-system", "default", "shop"):
         server.put("namespaces", {"metadata": {"name": namespace}})
     node_class_status = {"conditions": conditions("Ready"), "subnets": [{"id": "subnet-1", "zone": "us-east-1a"}]}
     server.put("ec2nodeclasses", {"metadata": {"name": "default"}, "spec": {}, "status": node_class_status})
+    return server
 
+
+def start() -> ApiServer:
+    """`general` has one node too many, and one that a pod keeps. `batch` runs two Jobs."""
+    server = start_without_nodes()
     add_node_pool(server, "general")
     add_node_pool(server, "batch")
     for number in (11, 12, 13):

@@ -193,7 +193,7 @@ class Transcripts(unittest.TestCase):
 
         self.check(SAVINGS)
         with self.running("--shadow"):
-            self.wait_for(SHADOW_STATUS, "[shadow]")
+            self.wait_for(SHADOW_STATUS, "under Karpenter")
             self.check(SHADOW_STATUS)
             self.check(PREVIEW)
 

@@ -122,7 +122,9 @@ impl ReadModel for LargeCluster {
             observed_at: Some(at),
             failure: None,
             session: String::new(),
-            nodes: nodes.map(|node| NodeStatusLine { node, details: None, cordoned: false }).collect(),
+            nodes: nodes
+                .map(|node| NodeStatusLine { node, details: None, cordoned: false, preview: None })
+                .collect(),
             details: BTreeMap::new(),
             demand: Demand::default(),
             pods: Vec::new(),

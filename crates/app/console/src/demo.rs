@@ -36,7 +36,7 @@ pub struct DemoState {
     /// How long a node takes to boot.
     pub boot_ms: Millis,
     /// The utilization, in percent, below which a node may be removed.
-    pub threshold: u8,
+    pub threshold: u32,
     /// The kinds of pod that the user can add.
     pub pods: Vec<PodKind>,
     /// The scenario's adjustable setting, if it has one.

@@ -51,6 +51,9 @@ pub struct WorkloadView {
     pub observed: String,
     /// The time of the last plan, such as `3 s ago`.
     pub planned: String,
+    /// Says that Ostler does not know the workload yet. `None` once it has a plan.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub not_planned: Option<&'static str>,
     /// Why the last observation failed, if it did.
     pub failure: Option<String>,
     /// Why scaling is suspended, if it is.
@@ -189,6 +192,7 @@ pub(crate) fn workload_view(workload: &WorkloadStatus, now: Timestamp, language:
         observed: language.ago(now, workload.observed_at),
         planned: language.ago(now, workload.report.as_ref().map(|report| report.at)),
         failure: workload.failure.as_ref().map(|failure| language.failure(failure)),
+        not_planned: if workload.report.is_none() { Some(not_planned_text(language)) } else { None },
         hold: None,
         warnings: Vec::new(),
         target: None,
@@ -235,6 +239,14 @@ pub(crate) fn workload_view(workload: &WorkloadStatus, now: Timestamp, language:
         view.machines.push(machine);
     }
     view
+}
+
+/// What is shown for a workload before its first plan, as right after a start or a failover.
+pub(crate) const fn not_planned_text(language: Language) -> &'static str {
+    language.pick([
+        "Ostler does not know yet what will happen to this workload's nodes: it has not made its first plan",
+        "最初の計画がまだなので、このワークロードのノードがどうなるかはまだ分からない",
+    ])
 }
 
 fn pool_view(

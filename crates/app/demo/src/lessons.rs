@@ -1,14 +1,19 @@
 //! The lessons of the demo. Each has a cluster configuration, initial pods, and possibly a slider and a script that
 //! changes the cluster at every step. The web console's API calls a lesson a `world`.
 
+use ostler_model::Millis;
+
+/// The step of the lessons that follow single pods and nodes. Their machines boot in three steps.
+const TICK: Millis = Millis::secs(10);
+
 /// One selectable setup of the demo.
 #[derive(Debug)]
 pub(crate) struct Lesson {
     pub(crate) name: &'static str,
     /// The YAML of a simulator scenario file, with the pools and their scaling settings.
     pub(crate) settings: &'static str,
-    /// The `utilization_threshold` in `settings`, in percent, which the console displays.
-    pub(crate) threshold: u8,
+    /// The simulated time that passes in one step.
+    pub(crate) step: Millis,
     /// The pods that exist when the lesson begins.
     pub(crate) initial_pods: &'static [PodSize],
     /// The sizes of the pods that the user can add.
@@ -39,7 +44,7 @@ pub(crate) struct PodSize {
 /// How a lesson changes its cluster at each step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Script {
-    /// Only the user changes the cluster.
+    /// Only the user and the timeline in the lesson's settings change the cluster.
     Manual,
     /// The slider sets the requests per second, and a HorizontalPodAutoscaler scales an app to serve them.
     Load,
@@ -53,15 +58,26 @@ pub(crate) enum Script {
 const SMALL: PodSize = PodSize { name: "small", cpu: 500, memory: 512 };
 const LARGE: PodSize = PodSize { name: "large", cpu: 1500, memory: 1536 };
 const HUGE: PodSize = PodSize { name: "huge", cpu: 4000, memory: 4096 };
+/// Fits none of the instance types of the first lesson.
+const GIANT: PodSize = PodSize { name: "huge", cpu: 16_000, memory: 16_384 };
 /// Requests just over half a node, so each pod needs its own node.
 const MEDIUM: PodSize = PodSize { name: "medium", cpu: 1100, memory: 1100 };
 
 /// All lessons. The demo begins with the first.
 pub(crate) const LESSONS: &[Lesson] = &[
     Lesson {
+        name: "cluster",
+        settings: include_str!("../lessons/cluster.yaml"),
+        step: Millis::secs(60),
+        initial_pods: &[],
+        pod_sizes: &[SMALL, LARGE, GIANT],
+        script: Script::Manual,
+        slider: None,
+    },
+    Lesson {
         name: "tutorial",
         settings: include_str!("../lessons/tutorial.yaml"),
-        threshold: 40,
+        step: TICK,
         initial_pods: &[],
         pod_sizes: &[SMALL, LARGE, HUGE],
         script: Script::Manual,
@@ -70,7 +86,7 @@ pub(crate) const LESSONS: &[Lesson] = &[
     Lesson {
         name: "layers",
         settings: include_str!("../lessons/layers.yaml"),
-        threshold: 60,
+        step: TICK,
         initial_pods: &[],
         pod_sizes: &[],
         script: Script::Load,
@@ -79,7 +95,7 @@ pub(crate) const LESSONS: &[Lesson] = &[
     Lesson {
         name: "placeholders",
         settings: include_str!("../lessons/placeholders.yaml"),
-        threshold: 60,
+        step: TICK,
         initial_pods: &[],
         pod_sizes: &[],
         script: Script::Bursts,
@@ -88,7 +104,7 @@ pub(crate) const LESSONS: &[Lesson] = &[
     Lesson {
         name: "fragmentation",
         settings: include_str!("../lessons/fragmentation.yaml"),
-        threshold: 60,
+        step: TICK,
         initial_pods: &[MEDIUM, MEDIUM, MEDIUM],
         pod_sizes: &[SMALL, MEDIUM],
         script: Script::Manual,
@@ -97,24 +113,10 @@ pub(crate) const LESSONS: &[Lesson] = &[
     Lesson {
         name: "sold-out",
         settings: include_str!("../lessons/sold-out.yaml"),
-        threshold: 40,
+        step: TICK,
         initial_pods: &[SMALL],
         pod_sizes: &[SMALL, LARGE],
         script: Script::SpotCapacity,
         slider: Some(Slider { name: "stock", initial: 1, max: 4 }),
     },
 ];
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn the_threshold_that_is_shown_is_the_one_in_force() {
-        for lesson in super::LESSONS {
-            assert!(
-                lesson.settings.contains(&format!("utilization_threshold: {}", lesson.threshold)),
-                "{}",
-                lesson.name
-            );
-        }
-    }
-}

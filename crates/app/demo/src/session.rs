@@ -10,8 +10,8 @@ use crate::lessons::{LESSONS, Lesson, PodSize, Script};
 use crate::trials::{APP, Trials};
 use ostler_console::{Counters, DemoState, JournalLine, LaunchCount, PlanFormatter, PodKind, Slider};
 use ostler_lifecycle::StateName;
-use ostler_model::{Millis, Node, OfferingId, Quantity, Timestamp, WorkloadId};
-use ostler_planner::{Report, Vocabulary};
+use ostler_model::{Node, OfferingId, Quantity, Timestamp, WorkloadId};
+use ostler_planner::Vocabulary;
 use ostler_sim::cluster::{AnyCluster, Cluster};
 use ostler_sim::kube::{App, SimKube};
 use ostler_sim::{Simulation, WorkloadEnv, load_scenario};
@@ -19,8 +19,6 @@ use ostler_wire::{NodeStatusLine, Status, WorkloadStatus};
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 
-/// The simulated time that passes in one step.
-const STEP: Millis = Millis::secs(10);
 /// The most steps that are simulated before a lesson is shown. Every lesson's initial nodes are running by then.
 const WARM_UP_STEPS_MAX: usize = 30;
 /// How many journal lines are kept.
@@ -101,7 +99,7 @@ impl Session {
         session
     }
 
-    /// Runs the lesson's script, and advances the simulation by one [`STEP`].
+    /// Runs the lesson's script, and advances the simulation by one step.
     pub(crate) fn step(&mut self) {
         self.steps += 1;
         self.run_script();
@@ -202,10 +200,10 @@ impl Session {
         self.trials = trials;
     }
 
-    /// Simulates one [`STEP`], and adds Ostler's decisions in that time to the journal.
+    /// Simulates one step, and adds Ostler's decisions in that time to the journal.
     fn advance_time(&mut self) {
         // A violated invariant does not end the demo. It is logged, and the simulation continues.
-        let end = self.simulation.env.now + STEP;
+        let end = self.simulation.env.now + self.lesson.step;
         while self.simulation.run_until(end).is_err() {
             if let Some(violation) = self.simulation.take_violation() {
                 self.log_message("illegal", format!("This is a bug in Ostler: {violation}"));
@@ -297,7 +295,7 @@ impl Session {
             scenarios: LESSONS.iter().map(|lesson| lesson.name.to_owned()).collect(),
             version,
             step: self.steps,
-            step_ms: STEP,
+            step_ms: self.lesson.step,
             boot_ms: self
                 .workload_env()
                 .behaviours
@@ -305,7 +303,12 @@ impl Session {
                 .map(|behaviour| behaviour.boot)
                 .max()
                 .unwrap_or_default(),
-            threshold: self.lesson.threshold,
+            threshold: self
+                .workload_env()
+                .setup
+                .policy
+                .kubernetes()
+                .map_or(0, |policy| policy.utilization_threshold_percent),
             pods: pod_kinds.collect(),
             slider: self.lesson.slider.map(|slider| Slider {
                 name: slider.name.to_owned(),
@@ -357,11 +360,14 @@ impl Session {
         let now = self.simulation.env.now;
         let workload = self.workload().clone();
         let report = self.simulation.plans.get(&workload).map(|plan| plan.report.clone());
-        // One step includes several plans, so the last launch alone would not match the nodes that are starting.
-        let report = report.map(|report| Report { last_launch: None, ..report });
 
         let observation = self.kube_mut().observe(now).unwrap_or_default();
-        let line = |node: &Node| NodeStatusLine { node: node.clone(), details: None, cordoned: false };
+        let line = |node: &Node| NodeStatusLine {
+            node: node.clone(),
+            details: None,
+            cordoned: false,
+            preview: None,
+        };
         let mut status = WorkloadStatus {
             workload,
             kind: "kubernetes".to_owned(),

@@ -86,6 +86,7 @@ fn explain_instance(
         log: reason.and_then(|line| super::read_log_tail(&line.message)),
         reasons: why.into_iter().map(ExplainedReason::from).collect(),
         facts: Vec::new(),
+        pods: Vec::new(),
         details: None,
         journal,
     })

@@ -19,6 +19,7 @@ mod kuberay;
 mod kubernetes;
 mod launch_hashes;
 mod machine_leaks;
+mod node_table;
 mod offerings;
 mod ownership;
 mod plan_and_replay;

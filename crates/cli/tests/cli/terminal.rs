@@ -9,7 +9,7 @@ use ostler_wire::Status;
 use std::sync::Arc;
 
 #[derive(Debug)]
-struct Fixed(Status);
+pub(crate) struct Fixed(pub(crate) Status);
 
 impl ReadModel for Fixed {
     fn status(&self) -> Status {

@@ -6,10 +6,10 @@
 use ostler_model::kube::NodePoolDifference;
 use ostler_model::kube::{Cluster, Pod};
 use ostler_model::{
-    Demand, Failure, InstanceId, Node, NodeId, OfferingId, ProviderId, Resources, SpecIx, Timestamp,
+    Demand, Failure, InstanceId, Node, NodeId, OfferingId, Price, ProviderId, Resources, SpecIx, Timestamp,
     WorkloadId,
 };
-use ostler_planner::Report;
+use ostler_planner::{Reason, Report};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -100,6 +100,43 @@ pub struct NodeStatusLine {
     /// Whether the Kubernetes node is marked as unschedulable, as by `kubectl cordon`.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub cordoned: bool,
+    /// In shadow mode, what Ostler would do with this node of Karpenter after a handover.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preview: Option<NodePreview>,
+}
+
+/// What would become of one of Karpenter's nodes if Ostler took over its NodePool.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodePreview {
+    /// The pool that the node would belong to.
+    pub pool: String,
+    /// The node's price per hour, or zero if that is unknown.
+    #[serde(default, skip_serializing_if = "Price::is_zero")]
+    pub price: Price,
+    /// Whether the node would be kept, removed or refused.
+    #[serde(flatten)]
+    pub verdict: PreviewVerdict,
+}
+
+/// The planner's decision in a [`NodePreview`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "verdict", rename_all = "snake_case")]
+pub enum PreviewVerdict {
+    /// Ostler would adopt the node and keep it.
+    Kept {
+        /// Why the node would stay.
+        reason: Option<Reason>,
+    },
+    /// Ostler would adopt the node, and then remove or replace it.
+    Removed {
+        /// Why the node would be removed, or what its removal would wait for.
+        reason: Reason,
+    },
+    /// Ostler could not adopt the node.
+    Refused {
+        /// The obstacle, as a sentence.
+        why: String,
+    },
 }
 
 /// A pod of a Kubernetes cluster.

@@ -71,7 +71,7 @@ pub(crate) async fn clusters_with_the_same_tags_end_only_their_own(cloud: &Cloud
     let staging = Cluster::start(cloud, &group("staging"));
     staging.scale(1, 3).await;
     assert_eq!(staging.scale(0, 2).await, others);
-    let status = staging.ostler.says("status");
+    let status = staging.ostler.says("status -v");
     assert!(status.contains("group prod, which no pool names"), "{status}");
 
     let mut check = Command::new(ostler_e2e::ostler_binary());

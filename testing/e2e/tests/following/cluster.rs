@@ -134,7 +134,7 @@ impl World {
     }
 
     pub(crate) async fn status(&self) -> String {
-        self.run(&format!("status --api http://{}", self.api)).await.1
+        self.run(&format!("status -v --api http://{}", self.api)).await.1
     }
 
     /// Creates the object, or applies it as a merge patch.

@@ -208,7 +208,7 @@ impl<'a> Reader<'a> {
         let pod = json!({"nodeSelector": {NODE_POOL: "general"}, "containers": [{"name": "c", "image": "none", "resources": {"limits": {"cpu": "20"}}}]});
         self.account
             .create(&json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "large"}, "spec": pod}));
-        let status = async || self.type_in("ostler status --namespace ostler").await;
+        let status = async || self.type_in("ostler status -v --namespace ostler").await;
         self.until("status names the limit", async || {
             status().await.contains("the limit on cpu in the annotation `ostler.dev/limits`")
         })

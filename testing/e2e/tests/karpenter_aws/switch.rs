@@ -94,9 +94,10 @@ async fn ec2_may_choose_a_spot_type(account: &Account) {
     let offered = std::fs::read_to_string(account.path("offered-types")).expect("a fleet was requested");
     assert!(offered.lines().count() >= 10, "{offered}");
 
+    let has_type = |line: &str| line.contains(&format!(" {launched} ")) && line.contains(" spot ");
     wait_until("a short status shows the type that came", PATIENCE, async || {
         let status = account.run("ostler status").await;
-        let is_shown = status.contains(&format!("general/{launched}-spot-")) && status.lines().count() < 30;
+        let is_shown = status.lines().any(has_type) && status.lines().count() < 30;
         is_shown.then_some(()).ok_or(status)
     })
     .await;

@@ -57,7 +57,7 @@ async fn a_deletion_cost_never_changes_an_image() {
 
     world.ostler.configure(world.config(&pools, json!({})));
     world.start();
-    world.until_ostler_says("status", "admission").await;
+    world.until_ostler_says("status -v", "admission").await;
     assert!(!world.see(|seen: &Seen| json!(seen.app("web")).to_string().contains(MIRROR)));
     world.finish(&[]).await;
 }

@@ -61,7 +61,7 @@ async fn a_bad_image_stops_at_a_quarter_even_across_a_restart() {
     world.apply(web("never")).await;
     let old = change_image(&mut world);
     world.until("a quarter has moved", |seen| checked_ready_count(seen) == READY_MIN).await;
-    world.until_ostler_says("status", "/web can spare no more ready replicas").await;
+    world.until_ostler_says("status -v", "/web can spare no more ready replicas").await;
 
     // This is long enough for the drain to time out, and for another to begin if it could.
     world.kill();

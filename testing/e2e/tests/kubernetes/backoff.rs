@@ -21,7 +21,7 @@ async fn a_taint_on_the_only_node_does_not_stop_its_pool() {
 
     let taint = json!({"key": "example.com/maintenance", "effect": "NoSchedule"});
     patch_the_node(&world, &json!({"spec": {"taints": [taint]}}));
-    world.until_ostler_says("status", "example.com/maintenance").await;
+    world.until_ostler_says("status -v", "example.com/maintenance").await;
 
     world.scale("web", 2).await;
     world.until("the next pod gets a node", |seen| seen.running("web") == 2 && seen.nodes.len() == 2).await;

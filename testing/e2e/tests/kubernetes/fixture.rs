@@ -315,7 +315,7 @@ impl World {
 
     /// What there is to say when something is wrong.
     pub(crate) fn report(&self) -> String {
-        let (words, status) = (self.ostler.last_words(), self.ostler.says("status"));
+        let (words, status) = (self.ostler.last_words(), self.ostler.says("status -v"));
         let journal = self.ostler.decisions();
         let picture = self.see(Seen::picture);
         format!("{picture}\n--- Ostler:\n{words}\n--- its journal:\n{journal}\n--- its status:\n{status}")

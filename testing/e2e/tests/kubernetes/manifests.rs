@@ -66,7 +66,7 @@ async fn play(scenario: &Value) -> Result<(), String> {
     let left = world.see(waiting);
     let summary = format!("{left} of {wanted} pods wait, and the plan left {allowed}");
     world.say(&summary);
-    let status = world.ostler.says("status");
+    let status = world.ostler.says("status -v");
     world.kill();
     for name in volumes {
         world.delete("v1", "PersistentVolume", &name).await;

@@ -61,7 +61,7 @@ async fn a_lone_replica_is_ready_throughout_its_move() {
     let first = placed(&mut world, "web").await;
     world.scale("wide", 0).await;
 
-    world.until_ostler_says("status", "may not patch deployments.apps").await;
+    world.until_ostler_says("status -v", "may not patch deployments.apps").await;
     world.until_ostler_says(&format!("explain {}", first.1), "its successor must start first").await;
     assert!(world.see(|seen| seen.pool("small").is_empty()), "no replacement is launched in vain");
 
@@ -160,7 +160,7 @@ async fn a_node_that_loses_its_gpu_or_reports_a_fault_is_replaced() {
         world.until_ostler_says(&format!("explain {node}"), "fits on no other node").await;
         report(&world, &node, fault).await;
         world.until("it is closed", |seen| taints(&seen.nodes[&node]).contains(&"ostler.dev/closed")).await;
-        world.until_ostler_says("status", said).await;
+        world.until_ostler_says("status -v", said).await;
         world.until("it is gone", |seen| !seen.nodes.contains_key(&node)).await;
     }
     world.finish(&[]).await;
@@ -245,7 +245,7 @@ async fn without_the_permission_for_costs_ostler_says_so_and_works_on() {
     start(&mut world, config);
 
     world.deploy(Deployment::of("web", 2, "1500m").annotated("karpenter.sh/do-not-disrupt", "true")).await;
-    world.until_ostler_says("status", "Ostler may not patch pods").await;
+    world.until_ostler_says("status -v", "Ostler may not patch pods").await;
     world.scale("web", 4).await;
     world.until("web runs on two nodes", |seen| seen.running("web") == 4).await;
     world.until_ostler_says("status", "Pinned: 2 nodes").await;

@@ -64,7 +64,7 @@ async fn a_closed_node_takes_only_pods_that_fit_nowhere_else() {
     // A pod that is terminating still takes its room.
     let has_room = |seen: &Seen| !seen.pods.values().any(|pod| pod.name_any().starts_with("ballast"));
     world.until("the large node is closed", |seen| is_closed(seen) && has_room(seen)).await;
-    world.until_ostler_says("status", "closed to new pods").await;
+    world.until_ostler_says("status -v", "closed to new pods").await;
     world.deploy(Deployment::of("next", 1, "1")).await;
     world.until("a new pod avoids the emptiest node", |seen| runs_on(seen, "next", "small")).await;
 

@@ -338,10 +338,10 @@ async fn karpenter_launches_refuses_and_takes_back_what_ostler_wants() {
 
     metrics.set(None);
     wait_until("a word about the prices", PATIENCE, async || {
-        let status = ostler.says("status");
+        let status = ostler.says("status -v");
         if status.contains("The last good prices are") { Ok(()) } else { Err(status) }
     })
     .await;
-    let (status, claims) = (ostler.says("status"), cluster.claims().await);
+    let (status, claims) = (ostler.says("status -v"), cluster.claims().await);
     assert!(claims.is_superset(&first) && !status.contains("no longer configured"), "{status}");
 }

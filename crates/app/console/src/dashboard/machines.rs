@@ -1,21 +1,21 @@
 //! The machines that the web console displays, each with its phase, its utilization and its pods.
 //!
 //! An *instance record* is Ostler's stored state of a machine that it manages, and a *node* is what the workload
-//! reports once the machine has joined. This module joins the two. Nodes without a record are displayed too.
+//! reports once the machine has joined. Nodes without a record are displayed too.
 
-use crate::language::CodedText;
+use crate::inventory::{MachineKind, PodShare, Row, preview_text};
+use crate::language::{BilingualText, CodedText};
 use crate::read_model::Counters;
 use ostler_lifecycle::StateName;
-use ostler_model::{CloudId, Millis, Node, NodeId, NodeStatus, Quantity, Resources, Timestamp};
-use ostler_planner::{InstanceReport, Reason, Vocabulary};
-use ostler_wire::{NodeStatusLine, PodStatusLine, Status, WorkloadStatus};
+use ostler_model::{Millis, Node, NodeStatus, Price, Timestamp};
+use ostler_planner::{HoldReason, InstanceReport, Reason, Vocabulary};
+use ostler_wire::{NodeStatusLine, Status, WorkloadStatus};
 use serde::Serialize;
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
 /// The maximum number of machines in a dashboard.
 const MACHINES_MAX: usize = 20_000;
-/// With more nodes than this, the web console draws a compact map, so pods and removal times are omitted.
+/// With more nodes than this, pods are omitted, and the web console asks for those of the nodes that a user opens.
 const DETAILED_NODES_MAX: usize = 200;
 /// The maximum number of pods listed for one machine.
 const PODS_MAX: usize = 40;
@@ -30,6 +30,13 @@ pub(crate) struct Machine {
     workload: String,
     /// The machine's offering: its pool, or `POOL/OFFERING` if the pool has several kinds of machine.
     pool: String,
+    /// The name of the machine's pool, without the offering. Empty for a node of no pool.
+    pool_name: String,
+    #[serde(flatten)]
+    kind: MachineKind,
+    /// The price per hour, in millionths of the currency unit. `None` if it is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    price: Option<Price>,
     pub(crate) phase: Phase,
     /// When the instance entered its current state.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -54,7 +61,7 @@ pub(crate) struct Machine {
     /// Why the machine is waiting, kept, or being removed.
     #[serde(rename = "why", skip_serializing_if = "Option::is_none")]
     reason: Option<CodedText>,
-    /// When the machine will be removed if it stays unneeded.
+    /// The earliest time at which the machine is removed if it stays unneeded.
     #[serde(rename = "goes_at", skip_serializing_if = "Option::is_none")]
     removal_at: Option<Timestamp>,
 }
@@ -74,22 +81,11 @@ pub(crate) enum Phase {
     Failed,
 }
 
-/// A pod, and how much of its node it takes.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-struct PodShare {
-    name: String,
-    /// The pod's request for the node's most utilized resource, in thousandths of the node's capacity.
-    share: u16,
-    /// Whether the pod has a negative priority, which marks a placeholder for overprovisioning.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    placeholder: bool,
-}
-
 /// Builds the [`Machine`]s of all workloads.
 pub(super) struct MachineBuilder<'s> {
     status: &'s Status,
     counters: &'s Counters,
-    /// Whether there are few enough nodes to include pods and removal times.
+    /// Whether there are few enough nodes to include their pods.
     is_detailed: bool,
 }
 
@@ -99,91 +95,85 @@ impl<'s> MachineBuilder<'s> {
         Self { status, counters, is_detailed: node_count <= DETAILED_NODES_MAX }
     }
 
-    /// Up to [`MACHINES_MAX`] machines, by `WORKLOAD/ID`.
-    pub(super) fn build_all(&self) -> BTreeMap<String, Machine> {
-        let all = self.status.workloads.iter().flat_map(|workload| self.workload_machines(workload));
-        all.take(MACHINES_MAX)
-            .map(|machine| (format!("{}/{}", machine.workload, machine.id), machine))
-            .collect()
-    }
-
-    /// The machines with an instance record, followed by the live nodes that have none.
-    fn workload_machines(&self, workload: &'s WorkloadStatus) -> Vec<Machine> {
-        let mut nodes = NodeIndex::new(workload);
-        let mut machines = Vec::new();
-        for record in workload.report.iter().flat_map(|report| &report.instances) {
-            let line = nodes.match_node(record);
-            let mut machine = self.managed_machine(record, line, workload);
-            if let Some(line) = line {
-                self.add_usage(&mut machine, &line.node, workload, &nodes);
-            }
-            machines.push(machine);
-        }
-
-        for line in &workload.nodes {
-            if nodes.unmatched.contains_key(&line.node.id) && line.node.status != NodeStatus::Dead {
-                let mut machine = unmanaged_node(line, workload);
-                self.add_usage(&mut machine, &line.node, workload, &nodes);
-                machines.push(machine);
+    /// Up to [`MACHINES_MAX`] machines, by `WORKLOAD/ID`. `rows` has a list for each workload of the status.
+    pub(super) fn build_all(&self, rows: &[Vec<Row<'_>>]) -> BTreeMap<String, Machine> {
+        let mut machines = BTreeMap::new();
+        for (workload, rows) in self.status.workloads.iter().zip(rows) {
+            for row in rows.iter().take(MACHINES_MAX - machines.len()) {
+                let machine = self.machine(row, workload);
+                machines.insert(format!("{}/{}", machine.workload, machine.id), machine);
             }
         }
         machines
     }
 
-    /// The machine for an instance record, without its usage. `line` is the machine's node, if it has one.
-    fn managed_machine(
+    fn machine(&self, row: &Row<'_>, workload: &WorkloadStatus) -> Machine {
+        let mut pods = if self.is_detailed { row.pod_shares() } else { Vec::new() };
+        let omitted_pods = pods.len().saturating_sub(PODS_MAX);
+        pods.truncate(PODS_MAX);
+
+        let node = row.line.map(|line| &line.node);
+        let mut machine = Machine {
+            id: node.map(|node| format!("node:{}", node.id)).unwrap_or_default(),
+            name: node.map(|node| display_name(node, workload)).unwrap_or_default(),
+            workload: workload.workload.to_string(),
+            pool: node.and_then(|node| node.offering.as_ref()).map(ToString::to_string).unwrap_or_default(),
+            pool_name: row.pool.to_owned(),
+            kind: row.kind.clone(),
+            price: row.price,
+            phase: row.line.map_or(Phase::Ready, unmanaged_phase),
+            since: None,
+            ready_at: None,
+            load: row.load().unwrap_or(0),
+            pods,
+            omitted_pods,
+            protected: false,
+            busy: false,
+            reason: None,
+            removal_at: None,
+        };
+        if let Some(record) = row.record {
+            self.add_record(&mut machine, record, row.line, workload);
+        } else if let Some(preview) = row.preview() {
+            let code = Reason::WorkloadHeld { why: HoldReason::Shadow }.code();
+            let text = BilingualText::new(|language| preview_text(preview, self.status.at, language));
+            machine.reason = Some(CodedText { code, text });
+        }
+        machine
+    }
+
+    /// Adds what the latest plan reports about a managed machine. `line` is the machine's node, if it has one.
+    fn add_record(
         &self,
+        machine: &mut Machine,
         record: &InstanceReport,
         line: Option<&NodeStatusLine>,
         workload: &WorkloadStatus,
-    ) -> Machine {
-        let report = workload.report.as_ref();
-        let phase = managed_phase(record.state, line);
+    ) {
+        machine.id = format!("instance:{}", record.instance);
+        if line.is_none() {
+            machine.name = record.instance.to_string();
+        }
+        machine.pool = record.offering.to_string();
+        machine.phase = managed_phase(record.state, line);
+        machine.since = Some(record.since);
+        if machine.phase == Phase::Booting {
+            machine.ready_at = self.estimate_ready_time(record, workload);
+        }
+
         // Show one reason: why the node is tainted to keep new pods away (`closed`), or else the reason for the
         // record's state, or else why a Ray or Polars worker is not removed (`kept`).
         let kept = record.kept.map(|why| Reason::Kept { why });
         let reason = record.closed.as_ref().or(record.reason.as_ref()).or(kept.as_ref());
-        // The latest request of a Polars scheduler, which names the workers to keep.
-        let target = report.and_then(|report| report.target.as_ref()?.target.as_ref());
-        Machine {
-            id: format!("instance:{}", record.instance),
-            name: line.map_or_else(|| record.instance.to_string(), |line| display_name(&line.node, workload)),
-            workload: workload.workload.to_string(),
-            pool: record.offering.to_string(),
-            phase,
-            since: Some(record.since),
-            ready_at: if phase == Phase::Booting { self.estimate_ready_time(record, workload) } else { None },
-            load: 0,
-            pods: Vec::new(),
-            omitted_pods: 0,
-            protected: report.is_some_and(|report| report.overrides.protected.contains(&record.instance)),
-            busy: target.is_some_and(|target| target.request.keep.contains(&record.instance)),
-            reason: reason
-                .map(|reason| CodedText::new(reason, Vocabulary::from_kind(&workload.kind), self.status.at)),
-            removal_at: if self.is_detailed { record.removal_at.map(round_up_to_second) } else { None },
-        }
-    }
+        let vocabulary = Vocabulary::from_kind(&workload.kind);
+        machine.reason = reason.map(|reason| CodedText::new(reason, vocabulary, self.status.at));
+        machine.removal_at = record.removal_at.map(round_up_to_second);
 
-    /// Sets the machine's utilization and, in a detailed dashboard, its pods.
-    fn add_usage(
-        &self,
-        machine: &mut Machine,
-        node: &Node,
-        workload: &WorkloadStatus,
-        nodes: &NodeIndex<'s>,
-    ) {
-        let pods = nodes.pods.get(&node.id).map_or(&[][..], Vec::as_slice);
-        let (resource, load) = dominant_resource(node, pods, workload);
-        machine.load = load;
-        if !self.is_detailed {
-            return;
-        }
-
-        let capacity = node.total.get(resource);
-        machine.pods = pods.iter().map(|pod| pod_share(pod, workload, resource, capacity)).collect();
-        machine.pods.sort_by_key(|pod| (pod.placeholder, Reverse(pod.share)));
-        machine.omitted_pods = machine.pods.len().saturating_sub(PODS_MAX);
-        machine.pods.truncate(PODS_MAX);
+        let Some(report) = &workload.report else { return };
+        machine.protected = report.overrides.protected.contains(&record.instance);
+        // The latest request of a Polars scheduler names the workers to keep.
+        let target = report.target.as_ref().and_then(|target| target.target.as_ref());
+        machine.busy = target.is_some_and(|target| target.request.keep.contains(&record.instance));
     }
 
     /// Estimates when a booting machine will be ready, from the mean join time of its offering.
@@ -196,70 +186,13 @@ impl<'s> MachineBuilder<'s> {
     }
 }
 
-/// The entry for a node that has no instance record, without its usage.
-fn unmanaged_node(line: &NodeStatusLine, workload: &WorkloadStatus) -> Machine {
-    let node = &line.node;
-    let phase = match node.status {
+/// The phase of a node that has no instance record.
+const fn unmanaged_phase(line: &NodeStatusLine) -> Phase {
+    match line.node.status {
         NodeStatus::NotReady => Phase::NotReady,
         NodeStatus::Draining | NodeStatus::Drained => Phase::Draining,
         _ if line.cordoned => Phase::Cordoned,
         _ => Phase::Ready,
-    };
-    Machine {
-        id: format!("node:{}", node.id),
-        name: display_name(node, workload),
-        workload: workload.workload.to_string(),
-        pool: node.offering.as_ref().map(ToString::to_string).unwrap_or_default(),
-        phase,
-        since: None,
-        ready_at: None,
-        load: 0,
-        pods: Vec::new(),
-        omitted_pods: 0,
-        protected: false,
-        busy: false,
-        reason: None,
-        removal_at: None,
-    }
-}
-
-/// Lookup tables for the nodes and pods of one workload.
-struct NodeIndex<'s> {
-    /// The nodes that have not been matched to an instance record yet.
-    unmatched: HashMap<&'s NodeId, &'s NodeStatusLine>,
-    /// All nodes, by the provider's id of their machine. A record does not name its node while the node is booting.
-    by_cloud_id: HashMap<&'s CloudId, &'s NodeStatusLine>,
-    /// The pods that are bound to each node.
-    pods: HashMap<&'s NodeId, Vec<&'s PodStatusLine>>,
-}
-
-impl<'s> NodeIndex<'s> {
-    fn new(workload: &'s WorkloadStatus) -> Self {
-        let mut pods: HashMap<&NodeId, Vec<&PodStatusLine>> = HashMap::new();
-        for pod in &workload.pods {
-            if let Some(node) = &pod.node {
-                pods.entry(node).or_default().push(pod);
-            }
-        }
-        Self {
-            unmatched: workload.nodes.iter().map(|line| (&line.node.id, line)).collect(),
-            by_cloud_id: workload
-                .nodes
-                .iter()
-                .filter_map(|line| Some((line.node.cloud.as_ref()?, line)))
-                .collect(),
-            pods,
-        }
-    }
-
-    /// Finds the node of `record`, by node id or else by machine id, and marks it as matched.
-    fn match_node(&mut self, record: &InstanceReport) -> Option<&'s NodeStatusLine> {
-        let line = match record.node.as_ref().and_then(|id| self.unmatched.get(id)) {
-            Some(&line) => line,
-            None => *self.by_cloud_id.get(record.cloud.as_ref()?)?,
-        };
-        self.unmatched.remove(&line.node.id);
-        Some(line)
     }
 }
 
@@ -286,55 +219,6 @@ fn display_name(node: &Node, workload: &WorkloadStatus) -> String {
         node.address.clone()
     } else {
         node.id.to_string()
-    }
-}
-
-/// The node's most utilized resource, and its utilization in thousandths.
-fn dominant_resource<'n>(
-    node: &'n Node,
-    pods: &[&PodStatusLine],
-    workload: &WorkloadStatus,
-) -> (&'n str, u16) {
-    let used = |name: &str, total: Quantity| match workload.kind.as_str() {
-        "kubernetes" => total_requests(pods, name, workload),
-        _ => total.saturating_sub(node.available.get(name)),
-    };
-    let shares =
-        capacity_resources(&node.total).map(|(name, total)| (name, thousandths(used(name, total), total)));
-    shares.max_by_key(|(_, share)| *share).unwrap_or(("", 0))
-}
-
-/// The sum of the requests of `pods` for one resource.
-fn total_requests(pods: &[&PodStatusLine], resource: &str, workload: &WorkloadStatus) -> Quantity {
-    let specs = pods.iter().filter_map(|pod| workload.pod_specs.get(pod.spec.index()));
-    Quantity::ten_thousandths(specs.map(|spec| spec.requests.get(resource).as_ten_thousandths()).sum())
-}
-
-/// The resources that count towards utilization. This excludes the pod limit, Ray's object store, and the resource
-/// that Ray adds to identify each node, such as `node:10.0.0.1`.
-pub(super) fn capacity_resources(total: &Resources) -> impl Iterator<Item = (&str, Quantity)> {
-    total
-        .iter()
-        .map(|(name, total)| (&**name, total))
-        .filter(|(name, _)| !name.starts_with("node:") && !["pods", "object_store_memory"].contains(name))
-}
-
-/// `part` in thousandths of `whole`, saturating at `u16::MAX`. If `whole` is zero, any nonzero `part` saturates.
-pub(super) fn thousandths(part: Quantity, whole: Quantity) -> u16 {
-    match (part.as_ten_thousandths() * 1000).checked_div(whole.as_ten_thousandths().max(0)) {
-        Some(share) => u16::try_from(share).unwrap_or(u16::MAX),
-        None if part.is_zero() => 0,
-        None => u16::MAX,
-    }
-}
-
-/// The entry for a pod on a node that has `capacity` of `resource`.
-fn pod_share(pod: &PodStatusLine, workload: &WorkloadStatus, resource: &str, capacity: Quantity) -> PodShare {
-    let spec = workload.pod_specs.get(pod.spec.index());
-    PodShare {
-        name: pod.name.clone(),
-        share: spec.map_or(0, |spec| thousandths(spec.requests.get(resource), capacity)),
-        placeholder: spec.is_some_and(|spec| spec.priority < 0),
     }
 }
 

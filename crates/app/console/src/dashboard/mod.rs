@@ -12,9 +12,10 @@ mod pending;
 
 use crate::costs::{DayView, day_views};
 use crate::demo::DemoState;
+use crate::inventory::{self, Totals, Utilization};
 use crate::language::{BilingualText, CodedText};
 use crate::read_model::{Counters, JournalLine, ReadModel};
-use crate::view::pool_problem;
+use crate::view::{not_planned_text, pool_problem};
 use machines::MachineBuilder;
 pub(crate) use machines::{Machine, Phase};
 use ostler_lifecycle::StateName;
@@ -50,6 +51,10 @@ pub(crate) struct Overview {
     #[serde(rename = "takes_actions")]
     actions_enabled: bool,
     counts: Counts,
+    /// The utilization of CPUs, memory and GPUs over all nodes.
+    utilization: Vec<Utilization>,
+    /// The number of machines whose price is unknown, and so is missing from the price in `counts`.
+    unpriced: usize,
     problems: Vec<Problem>,
     workloads: Vec<Workload>,
     pools: Vec<Pool>,
@@ -81,7 +86,7 @@ struct Counts {
     /// Pending pods, Ray requests and Polars workers.
     #[serde(rename = "waiting")]
     pending: u64,
-    /// The hourly price of all machines, in millionths of the currency unit.
+    /// The sum of the known hourly prices of all machines, in millionths of the currency unit.
     price: u64,
 }
 
@@ -112,11 +117,13 @@ struct Workload {
     kind: String,
     /// Whether an operator has paused all scaling, or only the disruption of running nodes.
     paused: bool,
+    /// Whether only disruption is paused, so that nodes are still launched.
+    only_disruption_paused: bool,
     /// The workload's term for a node, such as `worker`.
     node_term: &'static str,
     /// The workload's term for a pool, such as `node type`.
     pool_term: &'static str,
-    /// Informational lines, such as the cost of the last scale-up.
+    /// Informational lines, such as the cost of the headroom.
     notes: Vec<BilingualText>,
 }
 
@@ -162,7 +169,9 @@ impl Dashboard {
         let demo = model.demo().map(|demo| demo.state());
         let status = model.status();
         let counters = model.counters();
-        let machines = MachineBuilder::new(&status, &counters).build_all();
+        let rows: Vec<_> = status.workloads.iter().map(inventory::rows).collect();
+        let totals = Totals::new(rows.iter().flatten());
+        let machines = MachineBuilder::new(&status, &counters).build_all(&rows);
 
         let mut pending: Vec<PendingGroup> =
             status.workloads.iter().flat_map(pending::pending_groups).collect();
@@ -181,7 +190,9 @@ impl Dashboard {
 
         let overview = Overview {
             actions_enabled,
-            counts: Counts::new(&machines, &pools, &pending),
+            counts: Counts::new(&machines, &totals, &pending),
+            utilization: totals.utilization,
+            unpriced: totals.unpriced,
             problems: notes::problems(&status).into_iter().take(LISTED_MAX).collect(),
             workloads: status.workloads.iter().map(|workload| Workload::new(workload, status.at)).collect(),
             pools: pools.into_iter().take(LISTED_MAX).collect(),
@@ -264,7 +275,7 @@ fn last_week(status: &Status) -> Vec<DayView> {
 }
 
 impl Counts {
-    fn new(machines: &BTreeMap<String, Machine>, pools: &[Pool], pending: &[PendingGroup]) -> Self {
+    fn new(machines: &BTreeMap<String, Machine>, totals: &Totals, pending: &[PendingGroup]) -> Self {
         let count =
             |phases: &[Phase]| machines.values().filter(|machine| phases.contains(&machine.phase)).count();
         Self {
@@ -273,7 +284,7 @@ impl Counts {
             stopping: count(&[Phase::Draining, Phase::Terminating]),
             unhealthy: count(&[Phase::NotReady, Phase::Failed]),
             pending: pending.iter().map(|group| group.count).sum(),
-            price: pools.iter().map(|pool| pool.price * u64::from(pool.machines)).sum(),
+            price: totals.price.0,
         }
     }
 }
@@ -282,12 +293,16 @@ impl Workload {
     fn new(status: &WorkloadStatus, now: Timestamp) -> Self {
         let vocabulary = Vocabulary::from_kind(&status.kind);
         let report = status.report.as_ref();
-        let mut notes = report.map_or_else(Vec::new, |report| notes::workload_notes(report, vocabulary, now));
+        let mut notes = match report {
+            Some(report) => notes::workload_notes(report, vocabulary, now),
+            None => vec![BilingualText::new(|language| not_planned_text(language).to_owned())],
+        };
         notes.truncate(LISTED_MAX);
         Self {
             name: status.workload.to_string(),
             kind: status.kind.clone(),
             paused: report.is_some_and(|report| report.overrides.is_paused_in_any_way()),
+            only_disruption_paused: report.is_some_and(|report| report.overrides.disruption_paused),
             node_term: vocabulary.node(),
             pool_term: vocabulary.pool(),
             notes,

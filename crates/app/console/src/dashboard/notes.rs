@@ -6,9 +6,8 @@
 use super::{LISTED_MAX, Problem};
 use crate::language::{BilingualText, CodedText};
 use crate::view::{target_text, warning_text};
-use ostler_model::{Price, Timestamp};
+use ostler_model::Timestamp;
 use ostler_planner::{HeadroomReport, HoldReason, Reason, Report, Vocabulary};
-use ostler_scaling::quote::{Caveat, Quote};
 use ostler_wire::{Status, WorkloadStatus};
 
 /// Everything that needs an operator's attention: general notices first, then failing providers, then workloads.
@@ -52,7 +51,10 @@ fn workload_problems(workload: &WorkloadStatus, now: Timestamp) -> Vec<CodedText
     {
         hold = Some(HoldReason::Unobserved { failure: Some(failure.clone()) });
     }
-    if let Some(why) = hold {
+    // Shadow mode is a setting and no problem, so it is among the notes.
+    if let Some(why) = hold
+        && why != HoldReason::Shadow
+    {
         problems.push(CodedText::new(&Reason::WorkloadHeld { why }, vocabulary, now));
     }
 
@@ -67,15 +69,16 @@ fn workload_problems(workload: &WorkloadStatus, now: Timestamp) -> Vec<CodedText
     problems
 }
 
-/// The informational lines of a workload: the Polars scheduler's last request, the cost of the last scale-up and of
-/// the headroom, and what Ostler would do outside shadow mode.
+/// The informational lines of a workload: the Polars scheduler's last request, the cost of the headroom, and what
+/// Ostler would do outside shadow mode.
 pub(super) fn workload_notes(report: &Report, vocabulary: Vocabulary, now: Timestamp) -> Vec<BilingualText> {
     let mut notes = Vec::new();
+    if report.hold == Some(HoldReason::Shadow) {
+        let reason = Reason::WorkloadHeld { why: HoldReason::Shadow };
+        notes.push(BilingualText::new(|language| language.reason(&reason, vocabulary, now)));
+    }
     if let Some(target) = &report.target {
         notes.push(BilingualText::new(|language| target_text(target, now, language)));
-    }
-    if let Some(launch) = report.last_launch {
-        notes.push(BilingualText { text: launch.text(vocabulary), ja: quote_in_japanese(launch.quote) });
     }
     if let Some(headroom) = &report.headroom {
         notes.push(BilingualText { text: headroom.text(vocabulary), ja: headroom_in_japanese(headroom) });
@@ -111,26 +114,4 @@ fn headroom_in_japanese(headroom: &HeadroomReport) -> String {
     let places = headroom.slots_text().unwrap_or_else(|| "なし".to_owned());
     let cost = if price.is_zero() { String::new() } else { format!("、1時間あたり {price}") };
     format!("余裕: {places}。予備のノードは {machines} 台{cost}")
-}
-
-/// Describes the cost of the last scale-up, and its gap to `bound`, below which no choice of machines for the same
-/// demand can cost. A zero bound is unknown.
-fn quote_in_japanese(Quote { machines, cost, lower_bound: bound, caveat }: Quote) -> String {
-    let gap = if bound.is_zero() {
-        "最安との差は不明".to_owned()
-    } else if bound >= cost {
-        "これより安い組み合わせはない".to_owned()
-    } else {
-        let tenths_of_percent = (u128::from((cost - bound).0) * 1000).div_ceil(bound.0.into());
-        format!("最安との差は {}.{}% 以内", tenths_of_percent / 10, tenths_of_percent % 10)
-    };
-    let caveat = caveat.map_or("", |caveat| match caveat {
-        Caveat::MissingPrice => "(価格のないプールがあるため最適化していない)",
-        Caveat::ImplausiblePrice => "(価格が極端に高いプールがあるため最適化していない)",
-        Caveat::TooLarge => "(要求の種類が多すぎるため最適化していない)",
-        Caveat::StepLimitReached => "(探索が時間切れになった)",
-    });
-    // Prices are in millionths. Round to four decimal places.
-    let cost = Price(cost.0.saturating_add(50) / 100 * 100);
-    format!("直近の起動計画: {machines} 台、1時間あたり {cost}。{gap}{caveat}")
 }

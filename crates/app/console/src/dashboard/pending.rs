@@ -5,8 +5,8 @@
 //! An *offering* is one kind of machine that a pool can launch. A plan's report lists the demand for which it found no
 //! capacity as `unplaced`, with the reason why each offering rejects it.
 
-use super::machines::{capacity_resources, thousandths};
 use crate::demand::demand_views;
+use crate::inventory::{capacity_resources, thousandths};
 use crate::language::{BilingualText, Language};
 use ostler_lifecycle::StateName;
 use ostler_model::{OfferingId, Resources, SpecIx, Timestamp};
@@ -183,12 +183,7 @@ fn pending_pods(workload: &WorkloadStatus) -> Vec<PendingGroup> {
         let size = sizes.entry(pod.spec).or_insert_with(|| pod_size(pod.spec, workload));
         let placeholder = workload.pod_specs.get(pod.spec.index()).is_some_and(|spec| spec.priority < 0);
         let offering = pod.new_node_in.as_ref().map(OfferingId::as_str);
-
-        // Waiting does not help a pod that is larger than every offering.
-        let mut verdict = plan.verdict(pod);
-        if verdict == Verdict::NoRoom && size.share.is_some_and(|share| share > 1000) {
-            verdict = Verdict::Impossible;
-        }
+        let verdict = plan.verdict(pod);
 
         let key = PodGroupKey { verdict, description: size.description.clone(), offering, placeholder };
         let group = groups.entry(key).or_insert_with(|| PendingGroup {

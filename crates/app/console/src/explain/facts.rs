@@ -9,6 +9,7 @@ use super::find::SearchResult;
 use super::{ExplainedReason, Explanation, Fact};
 use crate::demand::DemandView;
 use crate::humanize::ReasonText;
+use crate::inventory::{self, preview_text};
 use crate::language::{Language, tr};
 use crate::view::{MachineView, NodeView, PoolView, WorkloadView, last_listed, workload_view};
 use ostler_model::{InstanceId, Scale, Target, Timestamp};
@@ -32,7 +33,7 @@ pub(super) fn explanation_in(found: &SearchResult<'_>, status: &Status, language
         SearchResult::Workload(workload) => explain_workload(workload, &view_of(workload), facts),
         SearchResult::Pool(workload, pool) => explain_pool(pool, workload, &view_of(workload), facts),
         SearchResult::Machine(workload, instance, node) => {
-            explain_machine(*instance, *node, workload, &view_of(workload), facts)
+            explain_machine(*instance, *node, workload, &view_of(workload), status.at, facts)
         }
         SearchResult::Demand(workload, demand) => {
             // The search result is in English, so find the same entry in the requested language.
@@ -81,6 +82,7 @@ fn explain_workload(status: &WorkloadStatus, workload: &WorkloadView, mut facts:
         reasons: reasons.map(|why| ExplainedReason::new(why.clone(), language)).collect(),
         facts: facts.items,
         journal: Vec::new(),
+        pods: Vec::new(),
         log: None,
         details: None,
     }
@@ -143,6 +145,7 @@ fn explain_pool(
         reasons,
         facts: facts.items,
         journal: Vec::new(),
+        pods: Vec::new(),
         log: None,
         details: None,
     }
@@ -270,6 +273,7 @@ fn explain_machine(
     node: Option<&NodeStatusLine>,
     status: &WorkloadStatus,
     workload: &WorkloadView,
+    now: Timestamp,
     mut facts: FactList,
 ) -> Explanation {
     let language = facts.language;
@@ -277,13 +281,19 @@ fn explain_machine(
     let machine = instance.and_then(|record| {
         workload.machines.iter().find(|machine| machine.instance == record.instance.as_str())
     });
-    let summary = match machine {
-        Some(machine) => state_with_age(machine, language),
-        None => tr!(
+    let summary = if let Some(machine) = machine {
+        state_with_age(machine, language)
+    } else if let Some(not_planned) = workload.not_planned {
+        not_planned.to_owned()
+    } else if let Some(preview) = node.and_then(|line| line.preview.as_ref()) {
+        let verdict = preview_text(preview, now, language);
+        tr!(language, "Karpenter's node; after a handover, it {verdict}", "Karpenter のノード。{verdict}")
+    } else {
+        tr!(
             language,
             "not managed by Ostler, which never removes it",
             "Ostler の管理外なので、削除されることはない"
-        ),
+        )
     };
 
     if let Some(machine) = machine
@@ -292,7 +302,7 @@ fn explain_machine(
         if let Some(why) = &machine.why {
             reasons.push(ExplainedReason::new(why.clone(), language).with_node_advice(record, language));
         }
-        add_instance_facts(record, machine, status, &mut facts);
+        add_instance_facts(record, machine, status, now, &mut facts);
     }
     let node_view =
         node.and_then(|line| workload.nodes.iter().find(|view| view.node == line.node.id.as_str()));
@@ -315,6 +325,7 @@ fn explain_machine(
         reasons,
         facts: facts.items,
         journal: Vec::new(),
+        pods: node.map(|line| inventory::pods_on(status, line)).unwrap_or_default(),
         log: None,
         details: details.cloned(),
     }
@@ -325,6 +336,7 @@ fn add_instance_facts(
     record: &InstanceReport,
     machine: &MachineView,
     status: &WorkloadStatus,
+    now: Timestamp,
     facts: &mut FactList,
 ) {
     let language = facts.language;
@@ -344,17 +356,24 @@ fn add_instance_facts(
         facts.items.push(Fact {
             name: language.pick(["goes", "削除の予定"]).to_owned(),
             label: if language == Language::English { Some("removal") } else { None },
-            value: removal_time_text(at, status, language),
+            value: removal_time_text(at, now, language),
         });
     }
     // `cloud` is the provider's id of the machine.
     facts.add(["machine", "マシン"], machine.cloud.as_deref().unwrap_or_default());
 }
 
-/// Describes how long it is until an unneeded node is removed.
-fn removal_time_text(at: Timestamp, status: &WorkloadStatus, language: Language) -> String {
-    let left = language.duration(at.since(status.report.as_ref().map_or(at, |report| report.at)));
-    tr!(language, "in {left}, if nothing needs it until then", "あと {left}(それまでに必要にならなければ)")
+/// Describes how long it is until the earliest removal of an unneeded node.
+fn removal_time_text(at: Timestamp, now: Timestamp, language: Language) -> String {
+    if at <= now {
+        return tr!(language, "at any time, unless something needs it", "いつでも(必要にならなければ)");
+    }
+    let left = language.duration(at.since(now));
+    tr!(
+        language,
+        "in {left} at the earliest, if nothing needs it until then",
+        "早ければあと {left}(それまでに必要にならなければ)"
+    )
 }
 
 /// Describes how long a node has been unneeded, and what that has cost.
@@ -442,6 +461,7 @@ fn explain_demand(
         reasons,
         facts: facts.items,
         journal: Vec::new(),
+        pods: Vec::new(),
         log: None,
         details: None,
     }
@@ -512,6 +532,7 @@ fn explain_provider(provider: &ProviderStatus, status: &Status, mut facts: FactL
         reasons,
         facts: facts.items,
         journal: Vec::new(),
+        pods: Vec::new(),
         log: None,
         details: None,
     }

@@ -6,6 +6,7 @@
 //! pending work, and an *offering* is one kind of machine of a pool.
 
 use crate::demand::{DemandView, demand_views};
+use crate::node_table::short_node_name;
 use ostler_model::NodeStatus;
 use ostler_planner::{InstanceReport, PoolReport};
 use ostler_wire::{NodeStatusLine, PodStatusLine, ProviderStatus, Status, WorkloadStatus};
@@ -220,6 +221,7 @@ fn find_machines<'s>(
         let node = &node_status.node;
         query.includes_kind("node")
             && (name_matches(node.id.as_str())
+                || name_matches(short_node_name(node.id.as_str()))
                 || name_matches(&node.address)
                 || node.cloud.as_ref().is_some_and(|id| name_matches(id.as_str())))
     };

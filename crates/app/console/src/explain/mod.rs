@@ -17,6 +17,7 @@ pub use find::{ExplainQuery, SearchResult, find, kind_and_name, most_similar_nam
 pub use past::{PastDisruptions, find_with_past};
 
 use crate::humanize::{ReasonText, reason_doc};
+use crate::inventory::PodShare;
 use crate::japanese;
 use crate::language::Language;
 use crate::read_model::{JournalLine, ReadModel};
@@ -52,6 +53,9 @@ pub struct Explanation {
     pub facts: Vec<Fact>,
     /// The latest journal entries about the object, newest first.
     pub journal: Vec<JournalLine>,
+    /// The pods on a Kubernetes node, largest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub pods: Vec<PodShare>,
     /// The last lines of the machine's log, if the file is on this host.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log: Option<LogTail>,

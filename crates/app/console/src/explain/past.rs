@@ -8,6 +8,7 @@ use super::{ExplainedReason, Explanation, Fact, SHOWN_MAX};
 use crate::disruptions::{pod_label, removal_reason, replacement_label};
 use crate::humanize::format_utc;
 use crate::language::{Language, tr};
+use crate::node_table::short_node_name;
 use ostler_model::{Millis, Timestamp, pluralize};
 use ostler_wire::archive::{Archive, RETENTION};
 use ostler_wire::{DisruptedNode, DisruptedPod, Disruption, NodeOutcome, Status};
@@ -145,15 +146,16 @@ fn matching_participants<'d>(
         NameMatch::Exact => name == query.name(),
         NameMatch::Prefix => name.starts_with(query.name()),
     };
+    let node_matches = |name: &str| name_matches(name) || name_matches(short_node_name(name));
     let mut found = Vec::new();
 
     if query.includes_kind("node") {
         found.extend(
-            disruption.nodes.iter().filter(|node| name_matches(node.name.as_str())).map(Participant::Node),
+            disruption.nodes.iter().filter(|node| node_matches(node.name.as_str())).map(Participant::Node),
         );
         let new_nodes =
             disruption.replacements.iter().filter_map(|machine| Some(machine.node.as_ref()?.as_str()));
-        found.extend(new_nodes.filter(|name| name_matches(name)).map(Participant::Replacement));
+        found.extend(new_nodes.filter(|name| node_matches(name)).map(Participant::Replacement));
     }
     if query.includes_kind("pod") {
         for node in &disruption.nodes {
@@ -190,6 +192,7 @@ fn explain_participant(
         reasons: vec![ExplainedReason::new(why, language)],
         facts: disruption_facts(disruption, participant, language),
         journal: Vec::new(),
+        pods: Vec::new(),
         log: None,
         details: None,
     }

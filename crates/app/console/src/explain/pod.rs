@@ -36,6 +36,7 @@ pub(super) fn explain_pod(
         reasons,
         facts: facts.items,
         journal: Vec::new(),
+        pods: Vec::new(),
         log: None,
         details: None,
     }

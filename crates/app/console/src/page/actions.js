@@ -7,16 +7,21 @@ import { clock, failure, t } from "./words.js";
 /** Kept in memory, once Ostler has accepted it. */
 let token = "";
 
-/** Each workload of a live cluster, with its button to pause or resume. */
+/** Each workload of a live cluster, with its buttons to pause or resume. */
 export function drawWorkloads(place, head, isPast, why) {
-  const workloads = head.scene ? [] : head.workloads.map(({ name, kind, paused }) => ({ name, kind, paused }));
-  renew(place, [workloads, isPast, head.takes_actions, t.language], () => workloads.map(({ name, kind, paused }) => {
-    const verb = paused ? "resume" : "pause";
-    return el("p", null,
-      el("button", { type: "button", className: "link", "data-key": `why ${name}`, onclick: () => why(`workload:${name}`, name, name) }, name),
-      el("span", { className: "none" }, kind),
-      !isPast && (head.takes_actions ? button(verb, name, () => confirm(verb, name, () => act(name, verb))) : el("small", { className: "none" }, t.noActions)));
-  }));
+  const workloads = head.scene ? [] : head.workloads.map((workload) => ({ name: workload.name, kind: workload.kind, verbs: pauses(workload) }));
+  renew(place, [workloads, isPast, head.takes_actions, t.language], () => workloads.map(({ name, kind, verbs }) => el("p", null,
+    el("button", { type: "button", className: "link", "data-key": `why ${name}`, onclick: () => why(`workload:${name}`, name, name) }, name),
+    el("span", { className: "none" }, kind),
+    !isPast && (head.takes_actions
+      ? verbs.map((verb, n) => button(verb, `${name} ${n}`, () => confirm(verb, name, () => act(name, verb))))
+      : el("small", { className: "none" }, t.noActions)))));
+}
+
+/** The gentler pause comes first. */
+function pauses({ paused, only_disruption_paused: onlyDisruption }) {
+  if (!paused) return ["pause_disruption", "pause"];
+  return onlyDisruption ? ["resume", "pause"] : ["resume"];
 }
 
 /** What can be done with a pool or a machine at the moment. */

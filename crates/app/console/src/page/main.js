@@ -33,6 +33,11 @@ function take(change) {
   }
   for (const key of change.gone || []) state.machines.delete(key);
   if (change.head) state.head = change.head;
+  // Each world of a demo uses the same ids for other machines.
+  if (change.head?.scene?.step === 0 && !change.more) {
+    names.clear();
+    for (const machine of state.machines.values()) names.set(machine.id, machine.name);
+  }
   if (change.log) state.log = change.log;
   if (!change.more) draw();
 }
@@ -61,6 +66,8 @@ function paint() {
   write(byId("enter"), t.signIn);
   if (!head) return;
   Object.assign(clock, { at: shown.at, still: shown !== state, begin: head.started_at, tick: head.scene?.step_ms ?? null, threshold: head.scene?.threshold });
+  // The lessons with single pods count in ticks. The demo's realistic cluster shows minutes.
+  clock.inTicks = Boolean(head.scene) && head.scene.world !== "cluster";
   write(byId("about"), head.scene ? t.demo : t.about(head.ostler));
   byId("main").hidden = false;
   if (head.scene) document.body.dataset.version = head.scene.version;

@@ -26,7 +26,7 @@ export function drawStage(place, scene, redraw) {
   renew(top, [scene.world, scene.pods, Boolean(running), t.language], () => [
     el("nav", { "aria-label": t.worlds }, scene.worlds.map((name) =>
       el("button", { type: "button", "data-key": `world ${name}`, "aria-pressed": `${name === scene.world}`, onclick: enter(name) }, t.world[name][0]))),
-    el("p", { className: "intro" }, t.world[scene.world][1], " ", el("span", { className: "none" }, t.rules(span(scene.boot_ms), scene.threshold))),
+    el("p", { className: "intro" }, t.world[scene.world][1], " ", clock.inTicks && el("span", { className: "none" }, t.rules(span(scene.boot_ms), scene.threshold))),
     el("div", { className: "controls" },
       scene.pods.map((pod) => button(`add ${pod.name}`, `+ ${t.add[pod.name]}`, () => act({ do: "add", pod: pod.name }), pod.requests)),
       scene.pods.length > 0 && button("remove", `− ${t.remove}`, () => act({ do: "remove" })),

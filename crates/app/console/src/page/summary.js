@@ -5,13 +5,16 @@ import { price, say, t } from "./words.js";
 
 const ALWAYS = ["ready", "coming", "waits"];
 
-export function drawSummary(place, { counts }) {
+export function drawSummary(place, { counts, utilization = [], unpriced = 0 }) {
   const { ready, coming, leaving, troubled, waiting } = counts;
   const numbers = { ready, coming, waits: waiting, leaving, troubled };
-  const shown = Object.entries(numbers).filter(([name, count]) => count > 0 || ALWAYS.includes(name));
-  if (counts.price > 0) shown.push(["price", price(counts.price)]);
-  renew(place, [shown, t.language], () => el("dl", null, shown.map(([name, value]) =>
-    el("div", { className: `number ${name}` }, el("dt", null, t[name]), el("dd", { "data-count": name }, typeof value === "number" ? value.toLocaleString(t.locale) : value)))));
+  const shown = Object.entries(numbers).filter(([name, count]) => count > 0 || ALWAYS.includes(name))
+    .map(([name, count]) => ({ name, title: t[name], value: count.toLocaleString(t.locale) }));
+  for (const { resource, percent } of utilization) shown.push({ name: resource, title: t.resources[resource], value: `${percent}%` });
+  if (counts.price > 0) shown.push({ name: "price", title: t.price, value: price(counts.price), note: unpriced > 0 && t.unpriced(unpriced) });
+  else if (unpriced > 0) shown.push({ name: "price", title: t.price, value: t.unknown });
+  renew(place, [shown, t.language], () => el("dl", null, shown.map(({ name, title, value, note }) =>
+    el("div", { className: `number ${name}` }, el("dt", null, title), el("dd", { "data-count": name }, value, note && el("small", null, ` ${note}`))))));
 }
 
 export function drawProblems(place, head) {
@@ -20,7 +23,7 @@ export function drawProblems(place, head) {
   const failures = "takes_actions" in head ? [] : head.providers.filter((one) => one.failure).map((one) => ({ text: `${one.name}: ${one.failure}` }));
   renew(place, [head.problems, failures, notes, t.language], () => [
     ...[...head.problems, ...failures].map((one) => el("p", { className: "problem" }, one.workload ? `${one.workload}: ` : "", say(one))),
-    ...notes.map((text) => el("p", { className: "note" }, text)),
+    notes.length > 0 && el("ul", { className: "note", tabIndex: 0 }, notes.map((text) => el("li", null, text))),
   ]);
 }
 

@@ -9,11 +9,15 @@ const english = {
   about: (version) => `version ${version}`, demo: "a simulated cluster, scaled by the real engine",
   link: { connecting: "connecting …", live: "live", lost: "not connected, retrying", token: "token required", wrong: "wrong token" },
   ready: "Nodes", coming: "Booting", waits: "Pending", price: "Cost per hour", troubled: "Problems", leaving: "Leaving",
-  machines: "Nodes", noMachines: "No nodes.", bars: "Bars", map: "Map", view: "Show nodes as",
+  machines: "Nodes", table: "Table", bars: "Bars", map: "Map", view: "Show nodes as",
   bounds: (pool) => `${pool.machines} of ${pool.min === pool.max ? pool.max : `${pool.min}–${pool.max}`}`,
   perHour: (price) => `${price} per hour`,
   used: (percent) => `${percent}% used`, free: "empty", others: "Not managed by Ostler",
-  goesIn: (span) => `removed in ${span}`,
+  goesIn: (span) => `removed in ${span} at the earliest`, goesAnyTime: "may be removed at any time",
+  columns: { name: "Name", type: "Type", zone: "Zone", capacity: "Capacity", load: "Used", price: "Per hour", status: "Status" },
+  filter: "Filter", matching: (n, all) => `${n} of ${all}`, showMore: (n) => `Show more (${n} left)`, unknown: "unknown",
+  details: (name) => `Details of ${name}`, noPods: "No pods are listed.", unpriced: (n) => `+ ${n} unknown`,
+  resources: { CPU: "CPU used", memory: "Memory used", GPU: "GPU used" },
   phase: { queued: "waiting to launch", booting: "booting", ready: "ready", not_ready: "not ready", cordoned: "cordoned",
     draining: "draining", ending: "shutting down", failed: "failed" },
   readyIn: (span) => `ready in ${span}`, soon: "ready soon", moreParts: (n) => `+${n}`,
@@ -35,6 +39,7 @@ const english = {
   clockPaused: "The simulation is paused. Press Run to start it, or Step to advance it once.",
   rules: (boot, threshold) => `A node takes ${boot} to boot. Below the threshold of ${threshold}% utilization, it is a candidate for removal.`,
   world: {
+    cluster: ["A shop", "Ostler's defaults, with a choice of instance types. Press Run: the load falls, and Ostler closes nodes to new pods, removes them, and replaces some with cheaper ones. A PodDisruptionBudget keeps the database's nodes. Each step is a minute."],
     tutorial: ["Tutorial", "Four small pods fill a node. Add a fifth: it waits until Ostler has checked that a new node would help, and that node has booted. Then remove pods: a node is removed once its pods fit elsewhere."],
     layers: ["Three layers", "Change the load. Load decides how many pods there are, pending pods decide how many nodes there are, and neither layer knows the other."],
     placeholders: ["Room to spare", "Work comes in bursts. Placeholder pods keep room for it and leave at once when it comes. Try different numbers: what does a shorter wait cost?"],
@@ -53,7 +58,8 @@ const english = {
   emptyLog: "The log is empty.", noLog: "Ostler has no log of this machine. Its provider may have one.",
   noActions: "Actions are off. Set api.admin_token_file to turn them on.", errors: {}, failed: (detail) => detail,
   actions: {
-    pause: ["Pause scaling", "Ostler launches and removes no nodes until you resume. Drains of Kubernetes nodes stop. Launches and Ray drains in progress finish."],
+    pause: ["Pause scaling", "Ostler launches and removes no nodes until you resume. Drains of Kubernetes nodes stop. Launches and Ray drains in progress finish. Spot interruptions are not handled."],
+    pause_disruption: ["Pause disruption", "Ostler begins no voluntary drain until you resume, and drains of Kubernetes nodes stop. Pending work still gets nodes, and spot interruptions are still handled."],
     resume: ["Resume scaling", "Ostler launches and removes nodes again."],
     drain: ["Drain", "The node takes no new work and is terminated once it is empty. Pods are evicted; Ray tasks may finish. You cannot undo this."],
     protect: ["Protect", "Ostler does not scale this node down until you remove the protection."],
@@ -83,7 +89,7 @@ function inDemo(text) {
   const seconds = { h: 3600, 時間: 3600, min: 60, 分: 60, s: 1, 秒: 1 };
   const length = (found) => [...found.matchAll(/([\d.]+) (\S+)/g)].reduce((sum, [, value, unit]) => sum + value * seconds[unit] * 1000, 0);
   return text.replace(/[\w-]+/g, (word) => (numbered.has(word) ? machineName(numbered.get(word)) : word))
-    .replace(/(?<=\w)-\d{5}\b/g, "")
+    .replace(/(?<=\w)-\d{5}\b/g, (number) => (clock.inTicks ? "" : number))
     .replace(/refused, as the scenario says .*\((out_of_capacity|在庫切れ)\)/, t.soldOut)
     .replace(/the threshold|しきい値/, (word) => `${word} (${clock.threshold}%)`)
     .replace(/[\d.]+ (?:(?:h|min|s)\b|時間|分|秒)(?: \d+ (?:(?:min|s)\b|分|秒))?/g, (found) => span(length(found)));
@@ -104,12 +110,12 @@ export function applyLanguage() {
 }
 
 /** The clock of the cluster. In a demo it stands still between two ticks. */
-export const clock = { at: 0, heard: 0, begin: 0, tick: null, threshold: null, still: false };
+export const clock = { at: 0, heard: 0, begin: 0, tick: null, inTicks: false, threshold: null, still: false };
 export const now = () => (clock.tick || clock.still ? clock.at : clock.at + (performance.now() - clock.heard));
 
 /** A length of time in its largest unit, or in ticks. */
 export function span(ms) {
-  if (clock.tick) return t.ticks(Math.max(0, Math.ceil(ms / clock.tick)));
+  if (clock.inTicks) return t.ticks(Math.max(0, Math.ceil(ms / clock.tick)));
   const seconds = Math.max(0, Math.round(ms / 1000));
   const [value, unit] = seconds < 100 ? [seconds, "s"] : seconds < 6000 ? [Math.round(seconds / 60), "min"]
     : seconds < 172800 ? [Math.round(seconds / 3600), "h"] : [Math.round(seconds / 86400), "d"];

@@ -11,8 +11,10 @@
 mod cluster_autoscaler;
 mod coverage;
 mod preview;
+mod shadow;
 
 pub(crate) use cluster_autoscaler::ClusterAutoscalers;
+pub(crate) use shadow::spawn_previewer;
 
 use crate::status::status_store::StatusStore;
 use crate::timeouts::with_timeout;
@@ -148,13 +150,7 @@ fn build_response(
     prices: &BTreeMap<ProviderId, LiveSource>,
     request: &HandoverRequest,
 ) -> Response {
-    // Plan as an Ostler would that is not in shadow mode, and that reacts to new pods at once.
-    let mut simulated = snapshot.clone();
-    if let WorkloadPolicy::Kubernetes(policy) = &mut simulated.policy.workload {
-        policy.shadow = false;
-        policy.new_pod_delay = Millis(0);
-    }
-
+    let mut simulated = as_live_ostler(snapshot);
     let mut coverage = coverage::covered_pools(&simulated, config);
     let verdict = simulate_drain(&simulated, request);
     let mut about_nodes = HandoverResponse { id: request.id.clone(), verdict, preview: None };
@@ -168,6 +164,16 @@ fn build_response(
         }
     }
     Response { about_nodes, coverage: Some(coverage) }
+}
+
+/// A copy of a snapshot for an Ostler that is not in shadow mode, and that reacts to new pods at once.
+fn as_live_ostler(snapshot: &Snapshot) -> Snapshot {
+    let mut simulated = snapshot.clone();
+    if let WorkloadPolicy::Kubernetes(policy) = &mut simulated.policy.workload {
+        policy.shadow = false;
+        policy.new_pod_delay = Millis(0);
+    }
+    simulated
 }
 
 /// Decides whether all pods on the request's nodes would get a node if they were evicted now.

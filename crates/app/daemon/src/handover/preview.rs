@@ -14,10 +14,11 @@ use ostler_model::kube::{
     Adoption, CONVERTED_FROM, INSTANCE_TYPE, KubeNode, NODE_POOL, Takeover, TakeoverOutcome, TakeoverPreview,
 };
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, Millis, NodeKind, Observed, Offering, OfferingId, ProviderId,
-    Quantity,
+    CloudId, CloudInstance, CloudPhase, Millis, NodeId, NodeKind, Observed, Offering, OfferingId, Price,
+    ProviderId, Quantity,
 };
-use ostler_planner::{InstanceReport, Report, Snapshot};
+use ostler_planner::{InstanceReport, Reason, Report, Snapshot};
+use ostler_wire::{NodePreview, PreviewVerdict};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -33,6 +34,16 @@ struct Candidate<'s> {
     offering_ids: Vec<OfferingId>,
 }
 
+/// What became of Karpenter's nodes in a simulated takeover.
+struct Simulated {
+    /// The plan for the cluster after the takeover.
+    report: Report,
+    /// The nodes that were added as Ostler's machines.
+    adoptions: BTreeMap<NodeId, Adoption>,
+    /// The nodes that Ostler cannot adopt, each with the reason.
+    refusals: BTreeMap<NodeId, String>,
+}
+
 /// Returns one page of the preview of a takeover: what would become of each node after `takeover.after`. `None` if the
 /// workload is no longer configured, or its cluster could not be observed.
 pub(super) fn simulate_takeover(
@@ -41,6 +52,72 @@ pub(super) fn simulate_takeover(
     prices: &BTreeMap<ProviderId, LiveSource>,
     takeover: &Takeover,
 ) -> Option<TakeoverPreview> {
+    let Simulated { report, mut adoptions, refusals } = simulate(snapshot, config, prices, takeover)?;
+
+    let mut outcomes = BTreeMap::new();
+    for record in &report.instances {
+        let Some(node) = &record.node else { continue };
+        let outcome = TakeoverOutcome::Managed {
+            adoption: adoptions.remove(node),
+            removal: removal_text(&report, record),
+        };
+        outcomes.insert(node.clone(), outcome);
+    }
+    // A refused node can still have a record from before it was given back to Karpenter. That does not make it
+    // Ostler's, and the command would wait in vain for it to become adoptable.
+    for (node, why) in refusals {
+        outcomes.insert(node, TakeoverOutcome::Refused(why));
+    }
+
+    if let Some(last_of_previous_page) = &takeover.after {
+        outcomes.retain(|node, _| node > last_of_previous_page);
+    }
+    Some(TakeoverPreview {
+        has_more: outcomes.len() > NODES_PER_PAGE,
+        nodes: outcomes.into_iter().take(NODES_PER_PAGE).collect(),
+    })
+}
+
+/// Returns what would become of each of Karpenter's nodes in a takeover, in the form of the status document. `None` if
+/// the workload is no longer configured, or its cluster could not be observed.
+pub(super) fn preview_nodes(
+    snapshot: &Snapshot,
+    config: &Configuration,
+    prices: &BTreeMap<ProviderId, LiveSource>,
+    takeover: &Takeover,
+) -> Option<BTreeMap<NodeId, NodePreview>> {
+    let Simulated { report, adoptions, mut refusals } = simulate(snapshot, config, prices, takeover)?;
+
+    let mut previews = BTreeMap::new();
+    for record in &report.instances {
+        let Some(node) = record.node.as_ref().filter(|node| adoptions.contains_key(*node)) else { continue };
+        let verdict = match removal_reason(record) {
+            Some(reason) => PreviewVerdict::Removed { reason: reason.clone() },
+            None => PreviewVerdict::Kept { reason: record.reason.clone() },
+        };
+        let pool = record.offering.presumed_pool().to_owned();
+        previews
+            .insert(node.clone(), NodePreview { pool, price: report.price_of(&record.offering), verdict });
+    }
+
+    let (_, cluster) = snapshot.kubernetes()?;
+    for node in &cluster.nodes {
+        if let Some(why) = refusals.remove(&node.id) {
+            let pool = node_pool_of(node, takeover).cloned().unwrap_or_default();
+            let verdict = PreviewVerdict::Refused { why };
+            previews.insert(node.id.clone(), NodePreview { pool, price: Price::ZERO, verdict });
+        }
+    }
+    Some(previews)
+}
+
+/// Adopts the nodes of the takeover's NodePools in a copy of the snapshot, and plans for that copy.
+fn simulate(
+    snapshot: &Snapshot,
+    config: &Configuration,
+    prices: &BTreeMap<ProviderId, LiveSource>,
+    takeover: &Takeover,
+) -> Option<Simulated> {
     let workload = config.workloads.iter().find(|workload| workload.id == snapshot.workload)?;
     let candidates = find_candidates(snapshot, workload, takeover)?;
     let follows_node_pools =
@@ -64,7 +141,7 @@ pub(super) fn simulate_takeover(
         .collect();
     let mut simulated = snapshot.clone();
     let mut adoptions = BTreeMap::new();
-    let mut outcomes = BTreeMap::new();
+    let mut refusals = BTreeMap::new();
 
     // Adopt each node that matches an offering and stays within the maximums.
     for Candidate { node, offering_ids } in &candidates {
@@ -74,56 +151,39 @@ pub(super) fn simulate_takeover(
         let (Some(offering), Some(site)) = (offering, site) else {
             let instance_type = node.labels.get(INSTANCE_TYPE).map_or("unknown", |name| name);
             let why = format!("no offering has its type ({instance_type}), zone, capacity type and labels");
-            outcomes.insert(node.id.clone(), TakeoverOutcome::Refused(why));
+            refusals.insert(node.id.clone(), why);
             continue;
         };
 
         fleet.push(offering);
         if let Some(limit) = exceeded_limit(snapshot, &fleet, offering, follows_node_pools) {
             fleet.pop();
-            outcomes.insert(node.id.clone(), TakeoverOutcome::Refused(format!("it would exceed {limit}")));
+            refusals.insert(node.id.clone(), format!("it would exceed {limit}"));
             continue;
         }
 
         add_machine(&mut simulated, node, offering);
         adoptions.insert(
-            &node.id,
+            node.id.clone(),
             Adoption { site, workload: workload.id.clone(), offering: offering.id.clone() },
         );
     }
 
-    // The planner creates an instance record for each machine that it manages, so those nodes would be Ostler's.
+    // The planner creates an instance record for each machine that it manages. It has not matched the remaining nodes
+    // with their machines, and would treat those as failing to start.
     let report = plan_twice(simulated);
-    for record in &report.instances {
-        let Some(node) = &record.node else { continue };
-        // A refused node can still have a record from before it was given back to Karpenter. That does not make it
-        // Ostler's, and the command would wait in vain for it to become adoptable.
-        if outcomes.contains_key(node) && !adoptions.contains_key(node) {
-            continue;
-        }
-        let outcome = TakeoverOutcome::Managed {
-            adoption: adoptions.remove(node),
-            removal: removal_reason(&report, record),
-        };
-        outcomes.insert(node.clone(), outcome);
+    let managed: BTreeSet<&NodeId> =
+        report.instances.iter().filter_map(|record| record.node.as_ref()).collect();
+    for node in adoptions.keys().filter(|node| !managed.contains(node)) {
+        let why = "it is not ready, or lacks a resource that its pool declares";
+        refusals.insert(node.clone(), why.to_owned());
     }
-    // The planner has not matched the remaining nodes with their machines, and would treat those as failing to start.
-    for node in adoptions.into_keys() {
-        outcomes.insert(
-            node.clone(),
-            TakeoverOutcome::Refused(
-                "it is not ready, or lacks a resource that its pool declares".to_owned(),
-            ),
-        );
-    }
+    Some(Simulated { report, adoptions, refusals })
+}
 
-    if let Some(last_of_previous_page) = &takeover.after {
-        outcomes.retain(|node, _| node > last_of_previous_page);
-    }
-    Some(TakeoverPreview {
-        has_more: outcomes.len() > NODES_PER_PAGE,
-        nodes: outcomes.into_iter().take(NODES_PER_PAGE).collect(),
-    })
+/// The node's NodePool, if the takeover includes it. Either of two labels can name the NodePool.
+fn node_pool_of<'t>(node: &KubeNode, takeover: &'t Takeover) -> Option<&'t String> {
+    [NODE_POOL, CONVERTED_FROM].into_iter().find_map(|key| takeover.node_pools.get(&**node.labels.get(key)?))
 }
 
 /// The nodes of the takeover's NodePools that none of Ostler's providers lists yet. The oldest come first, so that the
@@ -139,11 +199,7 @@ fn find_candidates<'s>(
 
     let mut candidates = Vec::new();
     for node in cluster.nodes.iter().filter(|node| !own_nodes.contains(node.id.as_str())) {
-        // Either of these labels can name the node's NodePool.
-        let node_pool = [NODE_POOL, CONVERTED_FROM]
-            .into_iter()
-            .find_map(|key| takeover.node_pools.get(&**node.labels.get(key)?));
-        if let Some(node_pool) = node_pool {
+        if let Some(node_pool) = node_pool_of(node, takeover) {
             candidates.push(Candidate { node, offering_ids: workload.possible_offerings(node_pool, node) });
         }
     }
@@ -275,15 +331,17 @@ fn plan_twice(mut snapshot: Snapshot) -> Report {
 }
 
 /// Why Ostler would remove or replace the node of a record. `None` if it would keep the node.
-fn removal_reason(report: &Report, record: &InstanceReport) -> Option<String> {
+fn removal_reason(record: &InstanceReport) -> Option<&Reason> {
+    let reason = record.reason.as_ref()?;
+    (record.state != StateName::Running || reason.is_awaiting_removal()).then_some(reason)
+}
+
+/// The [`removal_reason`] as a short text, with the time until the removal if that is known.
+fn removal_text(report: &Report, record: &InstanceReport) -> Option<String> {
     let why = if let Some(removal_at) = record.removal_at {
         format!("unneeded, in about {}", Millis::secs(removal_at.since(report.at).0.div_ceil(1000)))
     } else {
-        let reason = record.reason.as_ref()?;
-        if record.state == StateName::Running && !reason.is_awaiting_removal() {
-            return None;
-        }
-        reason.text(VOCABULARY, report.at)
+        removal_reason(record)?.text(VOCABULARY, report.at)
     };
     Some(why.chars().take(REASON_CHARS_MAX).collect())
 }

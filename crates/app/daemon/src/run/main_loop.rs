@@ -127,6 +127,7 @@ async fn run_with_planner(
         ArchiveSaver::start(options.connections.config(), status.clone(), options.leases.clone()).await;
     on_status(status.clone());
     let _savings_task = savings::spawn_estimator(status.clone());
+    let _preview_task = crate::handover::spawn_previewer(status.clone());
     let (request_broker, mut scale_requests) = RequestBroker::new();
     let mut main_loop = MainLoop {
         engine: Engine::new(),
@@ -448,6 +449,7 @@ impl MainLoop {
             && snapshot.observed_state().is_some()
         {
             self.handover_responder.respond(&self.status, snapshot, &plan.report);
+            self.status.queue_preview(snapshot);
         }
 
         // Shadow mode stops here, or the workload's users would mistake its hypothetical changes for real ones.

@@ -23,11 +23,13 @@ use ostler_console::{Counters, Journal, JournalLine, PlanFormatter, ReadModel, o
 use ostler_engine::{Input, Source};
 use ostler_lifecycle::Instance;
 use ostler_model::kube::Cluster;
-use ostler_model::{CloudInstance, InstanceId, Node, Observed, ProviderId, Timestamp, WorkloadId, pluralize};
-use ostler_planner::{InstanceReport, Plan, Report};
+use ostler_model::{
+    CloudInstance, InstanceId, Node, NodeId, Observed, ProviderId, Timestamp, WorkloadId, pluralize,
+};
+use ostler_planner::{InstanceReport, Plan, Report, Snapshot};
 use ostler_savings::{Savings, SavingsInput};
 use ostler_wire::archive::Archive;
-use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
+use ostler_wire::{NodePreview, NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -92,6 +94,10 @@ struct WorkloadEntry {
     cluster: Option<Arc<Cluster>>,
     /// The latest plan that has taken effect. `None` before the first.
     plan: Option<Arc<Plan>>,
+    /// In shadow mode, the input of the latest plan, until the handover has been previewed for it.
+    snapshot_to_preview: Option<Arc<Snapshot>>,
+    /// In shadow mode, what would become of each of Karpenter's nodes.
+    previews: Arc<BTreeMap<NodeId, NodePreview>>,
 }
 
 impl StatusStore {
@@ -226,6 +232,34 @@ impl StatusStore {
         savings.entry(workload.clone()).or_default().add(counters, workload, estimate, Instant::now());
     }
 
+    /// Has the handover previewed for the input of a plan if its workload is a Kubernetes cluster in shadow mode, and
+    /// otherwise drops any previews.
+    pub(crate) fn queue_preview(&self, snapshot: &Arc<Snapshot>) {
+        let mut state = self.state.lock();
+        let entry = state.workload_entry(&self.connections, &snapshot.workload);
+        if snapshot.policy.is_shadow() && snapshot.kubernetes().is_some() {
+            entry.snapshot_to_preview = Some(snapshot.clone());
+        } else {
+            entry.previews = Arc::default();
+        }
+    }
+
+    /// Takes the snapshots that wait for a preview of the handover.
+    pub(crate) fn take_shadow_snapshots(&self) -> Vec<Arc<Snapshot>> {
+        let mut snapshots = Vec::new();
+        for entry in self.state.lock().workloads.values_mut() {
+            snapshots.extend(entry.snapshot_to_preview.take());
+        }
+        snapshots
+    }
+
+    /// Records what would become of Karpenter's nodes after a handover.
+    pub(crate) fn record_previews(&self, workload: &WorkloadId, previews: BTreeMap<NodeId, NodePreview>) {
+        if let Some(entry) = self.lock_for_update().workloads.get_mut(workload) {
+            entry.previews = Arc::new(previews);
+        }
+    }
+
     /// Adds the cost and the evictions since the last call to the archive.
     pub(crate) fn update_archive(&self) {
         for (id, client) in self.connections.workloads() {
@@ -278,7 +312,7 @@ impl StatusStore {
 
     /// Assembles the full status of a workload. `savings_lines` summarize its savings estimate, in shadow mode.
     fn workload_status(&self, entry: WorkloadEntry, savings_lines: Option<&Vec<String>>) -> WorkloadStatus {
-        let WorkloadEntry { status, nodes, cluster, plan } = entry;
+        let WorkloadEntry { status, nodes, cluster, plan, previews, .. } = entry;
         let specs = cluster.as_ref().map_or(&[][..], |cluster| &cluster.specs);
         let mut report = plan.map(|plan| plan.report.published_with(&status.demand, specs));
         if let Some(report) = &mut report
@@ -299,6 +333,7 @@ impl StatusStore {
                 node: node.clone(),
                 details: self.node_details(&status.workload, node),
                 cordoned: false,
+                preview: previews.get(&node.id).cloned(),
             })
             .collect();
 
@@ -428,7 +463,14 @@ impl WorkloadEntry {
             details: BTreeMap::new(),
             report: None,
         };
-        Self { status, nodes: Arc::default(), cluster: None, plan: None }
+        Self {
+            status,
+            nodes: Arc::default(),
+            cluster: None,
+            plan: None,
+            snapshot_to_preview: None,
+            previews: Arc::default(),
+        }
     }
 }
 
