@@ -15,9 +15,10 @@ idle_timeout_minutes: 1
 provider:
   type: ostler-process
   # Starts one worker, in the foreground. Ostler sets the variables from the node type below. Workers on the same
-  # machine need separate temporary directories.
+  # machine need separate temporary directories, and separate ports for their agents.
   command: >-
     exec ray start --block --address="$RAY_ADDRESS" --temp-dir="/tmp/ray/$OSTLER_INSTANCE_ID"
+    --dashboard-agent-listen-port=0
     --num-cpus="$OSTLER_NUM_CPUS" --num-gpus="$OSTLER_NUM_GPUS" --resources="$OSTLER_RESOURCES"
     ${OSTLER_MEMORY:+--memory="$OSTLER_MEMORY"}
     ${OSTLER_OBJECT_STORE_MEMORY:+--object-store-memory="$OSTLER_OBJECT_STORE_MEMORY"}

@@ -300,6 +300,7 @@ impl RayProvider {
             warn_unless_empty(&root.key(key));
         }
 
+        up::check_reuse_of_stopped_machines(cluster, root);
         if awaits_ray_up {
             up::check_refusals(cluster, root, self.requires_ray_up());
         }

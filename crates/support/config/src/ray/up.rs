@@ -144,6 +144,34 @@ pub(crate) fn check_head_starts_ostler(cluster: &RayCluster, root: &Cursor<'_>) 
     cursor.file.warning(Code::RayMonitor, location, format!("{cursor}: `ray up` {problem}"), hint);
 }
 
+/// Warns if Ray's autoscaler would restart stopped workers with their image and packages in place. Ostler terminates
+/// idle workers, so each launch repeats their setup.
+pub(crate) fn check_reuse_of_stopped_machines(cluster: &RayCluster, root: &Cursor<'_>) {
+    let provider = root.key("provider");
+    let is_reused_by_default = match provider_type(root) {
+        "aws" | "azure" | "aliyun" => true,
+        "gcp" => false,
+        _ => return,
+    };
+    let cursor = provider.key("cache_stopped_nodes");
+    let is_reused = match cursor.node.map(|node| &node.value) {
+        Some(Value::Flag(is_reused)) => *is_reused,
+        _ => is_reused_by_default,
+    };
+
+    let has_image = cluster.docker.as_object().is_some_and(|docker| !docker.is_empty());
+    let commands =
+        [&cluster.initialization_commands, &cluster.setup_commands, &cluster.worker_setup_commands];
+    let has_commands = commands.iter().any(|commands| commands.iter().flatten().next().is_some());
+    if is_reused && (has_image || has_commands) {
+        let message = format!(
+            "{cursor}: Ray's autoscaler restarts stopped workers, but Ostler terminates them and sets up each one anew"
+        );
+        let hint = "put slow setup into the machine image, and write `cache_stopped_nodes: False`";
+        cursor.warning_at_key(Code::NoEffect, message, hint);
+    }
+}
+
 /// Formats the head's `commands` as a YAML list, with the variables that Ostler needs, and with `start_ostler` at the
 /// end.
 fn suggested_commands(commands: &[Arc<str>], start_ostler: &str) -> String {

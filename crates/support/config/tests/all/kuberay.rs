@@ -7,11 +7,16 @@ use ostler_config::{
 use serde_json::{Value, json};
 
 fn load(groups: &Value, options: &Value) -> Loaded {
+    load_with_version("2.61.0", groups, options)
+}
+
+fn load_with_version(version: &str, groups: &Value, options: &Value) -> Loaded {
     let container = json!({"name": "ray-head", "resources": {"requests": {"cpu": "1500m", "memory": "2Gi"}}});
     let cluster = json!({
         "metadata": {"name": "demo", "namespace": "research"},
         "spec": {
             "headGroupSpec": {"rayStartParams": {"port": "6380"}, "template": {"spec": {"containers": [container]}}},
+            "rayVersion": version,
             "workerGroupSpecs": groups,
             "autoscalerOptions": options,
         },
@@ -156,4 +161,15 @@ fn clusters_are_found_among_other_manifests() {
     }
     assert!(load(other).unwrap().unwrap_err().to_string().contains("RayCluster, RayJob or RayService"));
     assert!(load("workloads: {}").is_none());
+}
+
+#[test]
+fn an_unsupported_ray_gets_a_warning() {
+    let warnings = |version| load_with_version(version, &json!([]), &json!({})).configuration.warnings;
+    for version in ["2.9.0", "2.47.1", "1.13"] {
+        assert!(warnings(version).concat().contains("but Ostler needs Ray 2.48 or newer"), "{version}");
+    }
+    for version in ["2.48.0", "2.100.0", "3.0.0.dev0", "nightly", ""] {
+        assert_eq!(warnings(version), [""; 0], "{version}");
+    }
 }

@@ -405,6 +405,12 @@ head_start_ray_commands:
     - ulimit -n 65536; ray start --head --port=6379
 "#;
     let only_the_provider = expect![[r#"
+        warning: `provider.cache_stopped_nodes`: Ray's autoscaler restarts stopped workers, but Ostler terminates them and sets up each one anew [OSTLER-C032]
+         --> cluster.yaml:3:1
+        3 | provider:
+          | ^^^^^^^^
+         hint: put slow setup into the machine image, and write `cache_stopped_nodes: False`
+
         error: `provider`: `aws` needs what `ray up` adds to this file [OSTLER-C038]
          --> cluster.yaml:3:1
         3 | provider:
@@ -423,7 +429,7 @@ head_start_ray_commands:
            |                                         ^^^^
          hint: write `4398046511104` for 4096 GiB
 
-        1 error, 2 warnings"#]];
+        1 error, 3 warnings"#]];
     check(ray_in(cloud, &[]), only_the_provider);
     let none_of_its_own = "cluster_name: minimal\nprovider:\n    type: local\n    head_ip: a\n    worker_ips: [b, c]\nauth:\n    ssh_user: me\n";
     check(ray_in(none_of_its_own, &[]), expect!["fine"]);
@@ -488,7 +494,8 @@ fn prices_are_those_of_node_types() {
 fn the_file_on_a_head_is_read_as_it_is() {
     let loaded = ray_in(include_str!("../data/ray_bootstrap_config.yaml"), &[])
         .unwrap_or_else(|errors| panic!("{errors}"));
-    assert_eq!(loaded.warnings.len(), 0, "{:?}", loaded.warnings);
+    assert_eq!(loaded.warnings.len(), 1, "{:?}", loaded.warnings);
+    assert!(loaded.warnings[0].to_string().contains("`provider.cache_stopped_nodes`"));
     let workload = &loaded.configuration.workloads[0];
     let offerings: String = workload
         .offerings

@@ -200,3 +200,18 @@ fn what_ray_refuses_is_refused() {
     "#]]
     .assert_eq(&errors.map(|one| format!("{}; {}\n", one.message, one.hint)).collect::<String>());
 }
+
+#[test]
+fn a_setup_that_ray_would_do_only_once_gets_a_warning() {
+    let is_warned = |text: &str| {
+        accepted(text).warnings.iter().any(|warning| warning.message.contains("cache_stopped_nodes"))
+    };
+    assert!(!is_warned(AWS), "there is no setup to repeat");
+    for setup in ["setup_commands: [pip install torch]\n", "docker: {image: ray, container_name: ray}\n"] {
+        let file = format!("{AWS}{setup}");
+        assert!(is_warned(&file));
+        assert!(is_warned(&file.replace("type: aws", "type: aws, cache_stopped_nodes: True")));
+        assert!(!is_warned(&file.replace("type: aws", "type: aws, cache_stopped_nodes: False")));
+        assert!(!is_warned(&format!("{LOCAL}{setup}")));
+    }
+}

@@ -52,6 +52,8 @@ const UNLIMITED_SPEED: u32 = 100_000;
 /// Replaces Ray's limit of 10 concurrent launches. A scale-up is only a change of `replicas`, and its pods should
 /// appear together, so that the node autoscaler adds their nodes together.
 const MAX_CONCURRENT_LAUNCHES: u32 = 10_000;
+/// The major and minor number of the oldest Ray that Ostler supports.
+const OLDEST_RAY: (u32, u32) = (2, 48);
 const DEFAULT_GIVE_UP_AFTER: Millis = Millis::secs(300);
 const DEFAULT_UNMARK_AFTER: Millis = Millis::secs(60);
 
@@ -101,6 +103,7 @@ pub fn load_kuberay(
 ) -> Result<Loaded, Diagnostics> {
     let file = SourceFile::new(Path::new("RayCluster"), "", env, overrides);
     warn_of_ignored_settings(cluster, &file);
+    warn_of_unsupported_ray(cluster, &file);
     let configuration = match RayCluster::deserialize(cluster) {
         Ok(cluster) => Some(build_configuration(&cluster, options, &file)),
         Err(error) => {
@@ -137,6 +140,22 @@ fn warn_of_ignored_settings(cluster: &Json, file: &SourceFile<'_>) {
         let message = "the annotation `ray.io/ippr` has no effect: Ostler does not resize pods";
         let hint = "add a worker group for tasks that fit only on a resized pod";
         file.general_warning(Code::NoEffect, message.to_owned(), hint);
+    }
+}
+
+/// Warns if `rayVersion` names a Ray that is too old. The field is only a description and the image may be newer, so
+/// this is no error. Text that is no version, such as `nightly`, is ignored.
+fn warn_of_unsupported_ray(cluster: &Json, file: &SourceFile<'_>) {
+    let version = cluster["spec"]["rayVersion"].as_str().unwrap_or_default();
+    let mut numbers = version.split('.').map(str::parse::<u32>);
+    let (Some(Ok(major)), Some(Ok(minor))) = (numbers.next(), numbers.next()) else { return };
+    if (major, minor) < OLDEST_RAY {
+        let (oldest_major, oldest_minor) = OLDEST_RAY;
+        let message = format!(
+            "`rayVersion` is {major}.{minor}, but Ostler needs Ray {oldest_major}.{oldest_minor} or newer"
+        );
+        let hint = "upgrade Ray, or correct `rayVersion` if the image is newer";
+        file.general_warning(Code::Unlikely, message, hint);
     }
 }
 
