@@ -174,14 +174,24 @@ fn record_bounce_if_recreated(draft: &mut Draft<'_>, pod: &Pod, counts: &PodCoun
     }
 }
 
-/// Records a bounce for all controllers on nodes that are replaced by more expensive ones, since that undoes the saving
-/// of their last move. The forced replacement of a broken, expired or outdated node does not count.
+/// Records a bounce for all controllers on the old nodes of a replacement that shows their last move to be useless:
+///
+/// - The new machines are more expensive, which undoes the saving.
+/// - The pods have moved to a node at the present load, and now get another machine of the same offering.
+///
+/// The forced replacement of a broken, expired or outdated node does not count.
 fn detect_undone_moves(draft: &mut Draft<'_>, input: &ScalingInput<'_>, replacement: &Change) {
     let old_machines = replacement.remove.iter().map(|&machine| &input.machines[machine]);
     let new_price: Price =
         replacement.add.iter().map(|&(offering, count)| input.offerings[offering].price.times(count)).sum();
     let is_forced = old_machines.clone().any(|machine| machine.must_be_replaced());
-    if is_forced || new_price <= old_machines.map(|machine| machine.price).sum() {
+    let repeats_last_move = old_machines.clone().any(|machine| {
+        machine.apps_moved_at.is_some()
+            && !machine.is_being_replaced()
+            && replacement.add.iter().any(|&(offering, _)| machine.offering == Some(offering))
+    });
+    let costs_more = new_price > old_machines.map(|machine| machine.price).sum();
+    if is_forced || !(costs_more || repeats_last_move) {
         return;
     }
 
