@@ -41,11 +41,12 @@ pub fn decide_and_count(input: &ScalingInput<'_>) -> (Decision, u64) {
 /// Decides so that the required constraints of all pods are met. Returns the decision and the number of fit checks.
 fn decide_by_requirements(input: &ScalingInput<'_>) -> (Decision, u64) {
     let headroom_specs = scale_up::headroom_specs(input);
-    let (mut sim, scale_up_result) = scale_up::run(input, &headroom_specs);
+    let (mut sim, mut scale_up_result) = scale_up::run(input, &headroom_specs);
     let mut decision = scale_up_decision(&mut sim, &scale_up_result);
 
     // Scale-down continues in the same simulation, so it cannot hand out room that pending pods are about to take.
-    scale_down::run(&mut sim, &scale_up_result, &mut decision);
+    let templates = core::mem::take(&mut scale_up_result.templates);
+    scale_down::run(&mut sim, templates, &scale_up_result, &mut decision);
     restore_minimums(&mut sim, &mut decision);
 
     // Report the price of the launches, and a lower bound on what any machines for the same pods would cost. A decision

@@ -54,7 +54,9 @@ impl<'a> Simulation<'a> {
     pub(super) fn may_select(&self, machine: MachineIx) -> bool {
         self.input.findings.is_none()
             || !self.has_movable_pods(machine)
-            || self.finding(machine).map_or(self.machine(machine).unneeded_since.is_some(), |found| found.is_selected)
+            || self
+                .finding(machine)
+                .map_or(self.machine(machine).unneeded_since.is_some(), |found| found.is_selected)
     }
 
     /// Why the last search found no room for the machine's pods. `None` once the pod that had no room has left.

@@ -44,7 +44,12 @@ use replace::BusyOfferings;
 
 /// Adds to the decision which machines are removed or replaced, and why each of the others is kept. If scale-down is
 /// disabled, every machine is kept for that reason, and no node is tainted.
-pub(super) fn run(sim: &mut Simulation<'_>, scale_up: &ScaleUpResult, decision: &mut Decision) {
+pub(super) fn run(
+    sim: &mut Simulation<'_>,
+    mut templates: TemplateNodes,
+    scale_up: &ScaleUpResult,
+    decision: &mut Decision,
+) {
     let input = sim.input;
     if !input.policy.scale_down {
         decision.kept =
@@ -52,7 +57,7 @@ pub(super) fn run(sim: &mut Simulation<'_>, scale_up: &ScaleUpResult, decision: 
         return;
     }
 
-    let mut templates = TemplateNodes::new(sim);
+    templates.refresh(sim);
     topology_spread::find_renewals_that_keep_domains(sim, &mut templates);
     let mut candidates = Candidates::new(sim, &mut templates, scale_up, decision);
     // Headroom is room that is kept free for future pods. A change must leave room for it too.

@@ -76,6 +76,8 @@ pub(super) struct ScaleUpResult {
     pub(super) costlier_than_spares: BTreeSet<MachineIx>,
     /// The status of each ProvisioningRequest of the cluster.
     pub(super) provisioning_statuses: Vec<ProvisioningStatus>,
+    /// Scale-down uses the template nodes again, because measuring thousands of them is slow.
+    pub(super) templates: TemplateNodes,
 }
 
 /// What a run does with a drain that has already caused launches or evictions, if pods need the node's room.
@@ -216,6 +218,7 @@ fn run_steps(sim: &mut Simulation<'_>, pending_pods: &PendingPods) -> ScaleUpRes
         reservations: headroom.reservations,
         costlier_than_spares,
         provisioning_statuses: provisioned.statuses,
+        templates,
     }
 }
 

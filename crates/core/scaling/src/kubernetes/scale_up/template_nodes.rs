@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use ostler_model::{OfferingIx, SpecIx};
 
 /// The template nodes of all offerings, with caches of the pods that they can run.
+#[derive(Default)]
 pub(in crate::kubernetes) struct TemplateNodes {
     /// For each offering, the resources that its DaemonSet pods leave free.
     pub(in crate::kubernetes) free: Vec<Vec<i64>>,
@@ -29,7 +30,7 @@ pub(in crate::kubernetes) struct TemplateNodes {
     pub(super) volume_and_port_cache: BTreeMap<SpecIx, BitSet>,
     /// An empty set to return by reference.
     no_offerings: BitSet,
-    /// The offerings that could launch a machine when the template nodes were created.
+    /// The offerings that could launch a machine when the template nodes were created or last refreshed.
     launchable: BitSet,
     /// For each spec that has one, the [`Mix`]: the offerings that suit all pods that will share its nodes. Computed on
     /// first use.
@@ -58,13 +59,16 @@ impl TemplateNodes {
             free,
             topology_class: topology_classes,
             offerings_by_class,
-            matching_cache: BTreeMap::new(),
-            fitting_cache: BTreeMap::new(),
-            volume_and_port_cache: BTreeMap::new(),
-            no_offerings: BitSet::default(),
-            launchable: input.offering_indices().filter(|&offering| sim.can_launch(offering)).collect(),
-            mixes: None,
+            launchable: launchable_offerings(sim),
+            ..Self::default()
         }
+    }
+
+    /// Forgets what depends on the machines and pods that were added to the simulation since the nodes were measured.
+    pub(in crate::kubernetes) fn refresh(&mut self, sim: &Simulation<'_>) {
+        self.launchable = launchable_offerings(sim);
+        self.mixes = None;
+        self.volume_and_port_cache.clear();
     }
 
     /// The offerings that suit all the pods that will share nodes with this one. `None` if the spec is part of no
@@ -120,6 +124,10 @@ impl TemplateNodes {
             .entry(sim.cluster.constraint_class(spec))
             .or_insert_with(|| find_matching(sim, spec, &self.offerings_by_class))
     }
+}
+
+fn launchable_offerings(sim: &Simulation<'_>) -> BitSet {
+    sim.input.offering_indices().filter(|&offering| sim.can_launch(offering)).collect()
 }
 
 /// The offerings whose template nodes pass the static filters for a spec. Those check labels, taints and node features,

@@ -105,6 +105,10 @@ impl<'a> DrainBudgets<'a> {
     /// total to which a percentage refers, or 30 % of 30 nodes would grow from 9 to 12 during a renewal.
     pub(in crate::kubernetes) fn remaining_for_replacements(&self, sim: &Simulation<'a>) -> Self {
         let mut budgets = self.clone();
+        if !sim.input.machines.iter().any(|machine| machine.stage.is_draining()) {
+            return budgets;
+        }
+
         for ActiveBudget { config, drains_left } in &mut budgets.budgets {
             let mut domains: BTreeMap<Domain<'a>, NodeCounts> = BTreeMap::new();
             for machine in counted_machines(sim, config) {
