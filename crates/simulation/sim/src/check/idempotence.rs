@@ -3,11 +3,12 @@
 //! makes to one machine's record.
 //!
 //! There are three exceptions. At a limit, up to four further plans may add to the first, if none undoes an earlier
-//! one. Plans that only drain further outdated nodes are not counted, because the budgets set their number. One further
+//! one. Plans that only drain further outdated nodes are not counted while a budget limits and allows them. One further
 //! plan may swap the machines that are kept for `request_resources`. And the policy that imitates Ray's own autoscaler
 //! gets several rounds.
 
 use ostler_lifecycle::{Event, Instance};
+use ostler_model::kube::{DrainBudget, DrainReason};
 use ostler_model::{InstanceId, LaunchCause, RemovalCause};
 use ostler_planner::{Plan, PoolReport, Reason, Snapshot, Step, plan};
 use ostler_scaling::ray::types::KeepReason;
@@ -48,7 +49,7 @@ pub(crate) fn check_idempotence(snapshot: &Snapshot, first: &Plan) -> Result<(),
         }
 
         let undoes_earlier = further.steps.iter().any(|step| earlier.iter().any(|steps| undoes(step, steps)));
-        follow_ups += usize::from(!further.steps.iter().all(begins_renewal_drain));
+        follow_ups += usize::from(!only_begins_budgeted_renewals(&next, &further));
         let is_allowed_follow_up = allowed_follow_ups > 0 && follow_ups <= allowed_follow_ups;
         let is_second_plan = earlier.len() == 1;
         let is_allowed = is_allowed_follow_up
@@ -101,6 +102,15 @@ fn is_forced(step: &Step) -> bool {
             cause: MaxPerPool | MaxTotal | Outdated | UnneededWhileStarting | RemovedFromConfig | Unready
         } | Reason::Wanted { cause: LaunchCause::Min }
     )
+}
+
+/// Whether the plan only drains outdated nodes, and a budget both limits those drains and still allows them.
+fn only_begins_budgeted_renewals(snapshot: &Snapshot, plan: &Plan) -> bool {
+    let limits_renewals =
+        |budget: &DrainBudget| budget.covers(DrainReason::Outdated) && budget.applies_at(snapshot.now);
+    plan.steps.iter().all(begins_renewal_drain)
+        && snapshot.policy.kubernetes().is_some_and(|policy| policy.drain_budgets.iter().any(limits_renewals))
+        && ostler_audit::check(snapshot, plan).is_empty()
 }
 
 fn begins_renewal_drain(step: &Step) -> bool {
