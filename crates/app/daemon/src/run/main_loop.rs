@@ -144,6 +144,7 @@ async fn run_with_planner(
         status,
         store_writer,
         wake_at: None,
+        heartbeat: options.heartbeat.clone(),
     };
     let mut offer_updates = offers::spawn_refresh_task(main_loop.connections.clone());
     main_loop.apply_configuration();
@@ -226,6 +227,7 @@ struct MainLoop {
     request_broker: RequestBroker,
     /// When the engine wants its next [`Input::Tick`]. `None` if it has no timer running.
     wake_at: Option<Timestamp>,
+    heartbeat: Heartbeat,
 }
 
 impl MainLoop {
@@ -251,7 +253,7 @@ impl MainLoop {
         self.publisher.remove_unconfigured();
         self.request_broker.sync_with_configuration(&self.connections);
         self.restrictions = self.connections.restrictions();
-        self.handle_input(Input::Configured(self.connections.setups()));
+        self.handle_input(self.configured_input());
     }
 
     /// Switches to a newly loaded configuration. If loading has failed, or the change is not safe, the previous one
@@ -314,7 +316,14 @@ impl MainLoop {
 
     /// Passes the current policies and offerings of all workloads to the engine.
     fn reconfigure_engine(&mut self) {
-        self.run_engine(Input::Configured(self.connections.setups()));
+        self.run_engine(self.configured_input());
+    }
+
+    /// The input that gives the engine the current policies and offerings.
+    fn configured_input(&self) -> Input {
+        let mut setups = self.connections.setups();
+        self.heartbeat.attach_to_pools(&mut setups);
+        Input::Configured(setups)
     }
 
     /// Lets the engine handle one input, and dispatches its outputs.
