@@ -83,7 +83,7 @@ fn a_commit_is_durable_and_visible_to_other_handles(mut open: StoreOpener) {
     assert_eq!(open().load(&workload()).expect("load"), expected);
 }
 
-/// A store may [split](crate::SplitMemory) a large memory. Entries change, appear and disappear, and the memory shrinks.
+/// A store may [split](crate::SplitMemory) a large memory. Here its entries change, appear and disappear.
 fn a_large_memory_is_read_as_it_was_written(mut open: StoreOpener) {
     let mut store = open();
     let term = acquire(&mut *store);
