@@ -18,9 +18,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::kube::{
-    ARCH, INSTANCE_TYPE, KubeNode, OS, Taint, ZONE, ZoneLabels, is_zone_label, node_labels,
-};
+use ostler_model::kube::{KubeNode, Taint, ZONE, ZoneLabels, is_zone_label, node_labels};
 use ostler_model::{Labels, NodeId, Offering, OfferingId, PoolName, Resources};
 
 /// How a new node is expected to differ from what its offering declares. The default is no difference.
@@ -240,8 +238,8 @@ impl ExpectedNode {
     /// not to have them, and a guessed zone replaces every zone label.
     fn template_labels(&self, offering: &Offering, zone_labels: &ZoneLabels) -> Labels {
         // The labels that nodes usually have are assumed only until a real node has been observed.
-        let needs_no_assumptions = self.observed_labels.is_some() || has_all_node_labels(offering);
-        let mut labels = if needs_no_assumptions { offering.labels.clone() } else { node_labels(offering) };
+        let mut labels =
+            if self.observed_labels.is_some() { offering.labels.clone() } else { node_labels(offering) };
         for key in &self.missing_labels {
             labels.remove(key);
         }
@@ -266,19 +264,4 @@ impl ExpectedNode {
         labels.extend(assumed);
         labels
     }
-}
-
-/// Whether [`node_labels`] is sure to add nothing to the offering's labels, because the shortlist has already completed
-/// them. Each plan asks this for thousands of offerings, and comparing the addresses of the keys is much faster than
-/// looking them up.
-fn has_all_node_labels(offering: &Offering) -> bool {
-    let mut own_keys = offering.labels.keys();
-    for key in offering.node.iter().flat_map(|node| node.provider_labels.keys()) {
-        // Both maps are sorted, so the search continues after the previous match.
-        if !own_keys.any(|own| Arc::ptr_eq(own, key) || own == key) {
-            return false;
-        }
-    }
-    let assumed = ["beta.kubernetes.io/arch", "beta.kubernetes.io/os", ARCH, OS, INSTANCE_TYPE];
-    assumed.into_iter().all(|key| offering.labels.contains_key(key))
 }

@@ -27,7 +27,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use needs::Needs;
 use ostler_model::kube::{Expander, node_labels};
-use ostler_model::{Offering, OfferingIx, PoolKind, PoolName, Quantity};
+use ostler_model::{Labels, Offering, OfferingIx, PoolKind, PoolName, Quantity};
 
 /// Up to this many offerings are not narrowed, because that would save no time.
 pub const NARROWING_THRESHOLD: usize = 100;
@@ -149,6 +149,10 @@ fn narrow_catalogue(all: &[Offering], needs: &Needs, snapshot: &Snapshot) -> Vec
         for offering in &mut offerings {
             if offering.is_from_catalogue() && !needs.is_in_use(offering) {
                 offering.labels = node_labels(offering);
+                // The provider's labels are now among the others, and a second copy would nearly double the memory.
+                if let Some(node) = &mut offering.node {
+                    node.provider_labels = Labels::new();
+                }
             }
         }
     }
