@@ -1,6 +1,6 @@
 # New pods avoid the emptiest nodes, so fewer are evicted when the load falls.
 end: 3h
-speed: {poll: 60s}
+speed: {poll: 30s}
 providers:
   cloud: {boots: 60s}
 workloads:
