@@ -159,7 +159,7 @@ def check_shadow(browser: Browser, ostler: Ostler) -> None:
 def play(browser: Browser, program: str) -> None:
     with ostler_with(program, 14) as ostler:
         with ostler.running("--shadow"):
-            ostler.status_with("would be removed: ")
+            ostler.status_with("would be removed or replaced: ")
             check_shadow(browser, ostler)
             check_first_screen(browser, ostler, "shadow")
         with ostler.running():

@@ -13,7 +13,7 @@ STEPS = 12
 
 def main(ostler, file):
     with served([ostler, "demo", "--no-browser"]) as address, chromium() as browser:
-        demo = Demo(browser, address, size=(1366, 768), scale=1.5)
+        demo = Demo(browser, address, size=(1366, 698), scale=1.5)
         demo.step(STEPS)
         demo.press("add huge")
         demo.step()

@@ -32,6 +32,8 @@ use unicode_width::UnicodeWidthStr;
 
 /// How often `--watch` refreshes the output.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+/// The most differences from Karpenter that are shown without `--verbose`. Each takes two lines.
+const DIFFERENCES_MAX: usize = 3;
 /// The most terminal cells of the description of a request without `--verbose`.
 const DEMAND_COLUMNS_MAX: usize = 72;
 /// The most reasons that are shown for one request without `--verbose`.
@@ -135,9 +137,9 @@ fn print_status(status: &Status, layout: Layout, out: &mut Output) -> io::Result
     if !status.differences.is_empty() {
         out.line("")?;
         out.heading(NodePoolDifference::HEADING)?;
-        for difference in &status.differences {
-            out.lines(layout.wrap(2, &difference.to_string()))?;
-        }
+        let differences: Vec<String> = status.differences.iter().map(ToString::to_string).collect();
+        let rows = if layout.is_verbose { layout.rows } else { DIFFERENCES_MAX };
+        Layout { rows, ..layout }.print_list(&differences, out)?;
     }
     Ok(())
 }
@@ -228,7 +230,10 @@ fn print_workload(
         return out.lines(layout.wrap(2, not_planned));
     }
 
-    out.lines(layout.wrap(2, &nodes::summary_line(&nodes.totals, workload)))?;
+    // A cluster that has never answered is not known to be empty.
+    if workload.failure.is_none() || !workload.nodes.is_empty() {
+        out.lines(layout.wrap(2, &nodes::summary_line(&nodes.totals, workload)))?;
+    }
     print_notes(workload, layout, out)?;
     print_demand(&workload.demand, layout, out)?;
     print_pools(workload, &nodes.rows, layout, out)?;

@@ -294,7 +294,7 @@ pub(crate) fn preview_text(preview: &NodePreview, now: Timestamp, language: Lang
         }
         PreviewVerdict::Removed { reason } => {
             let why = text(reason);
-            tr!(language, "would be removed: {why}", "実運用なら削除する: {why}")
+            tr!(language, "would be removed or replaced: {why}", "実運用なら削除か置き換え: {why}")
         }
         PreviewVerdict::Refused { why } => {
             tr!(language, "would not be adopted: {why}", "引き継げない: {why}")

@@ -187,8 +187,8 @@ async fn the_picture_has_machines_and_what_waits() {
     expect![[r#"
         {"coming":2,"leaving":1,"price":0,"ready":4,"troubled":0,"waiting":16}
         {"count":3,"since":1790007500000,"verdict":"no_room","what":"{CPU: 1, GPU: 1}","why":[{"ja":"gpu: 失敗の後なので避けている\nhead: ヘッドノード専用\ncpu: GPU が足りない(要求 1、1 台あたり 0)","text":"gpu: backing off after a failure\nhead: only for the head node\ncpu: no GPU"}],"workload":"demo"}
-        {"id":"instance:i-0000002a-2","load":875,"name":"10.0.0.2","phase":"ready","pool":"cpu","since":1790003900000,"why":{"code":"kept","ja":"使用中","text":"in use"},"workload":"demo"}
-        {"id":"instance:i-0000002a-6","load":0,"name":"i-0000002a-6","phase":"booting","pool":"cpu","ready_at":1790007480500,"since":1790007479000,"why":{"code":"kept","ja":"起動中","text":"starting"},"workload":"demo"}"#]]
+        {"id":"instance:i-0000002a-2","instance_type":"m5.xlarge","load":875,"name":"10.0.0.2","phase":"ready","pool":"cpu","pool_name":"cpu","since":1790003900000,"why":{"code":"kept","ja":"使用中","text":"in use"},"workload":"demo"}
+        {"id":"instance:i-0000002a-6","load":0,"name":"i-0000002a-6","phase":"booting","pool":"cpu","pool_name":"cpu","ready_at":1790007480500,"since":1790007479000,"why":{"code":"kept","ja":"起動中","text":"starting"},"workload":"demo"}"#]]
     .assert_eq(&parts.join("\n"));
 }
 

@@ -36,19 +36,22 @@ fn status() {
             Ostler 0.1.0, running for 6 s
 
             Workload demo (kubernetes), observed 0.2 s ago, planned 0.2 s ago
-
-              NODE POOL  MIN  MAX  NODES
-              large      0    6    1 allocated
-              small      0    6    1 running
-
-              ID            NODE POOL  STATE      FOR  NODE                    REASON
-              i-c96dbfe0-2  small      running    2 s  small-24a3cda73ba3a586  75% utilized, which reaches the threshold, and consolidation is off
-              i-c96dbfe0-5  large      allocated  2 s  -                       starting
+              2 nodes, CPU 15%, memory 3%, cost unknown, 6 pending pods
 
               DEMAND           COUNT  STATE
               pending pods     4      has capacity
               default/gated-0  1      ignored; scheduling gates: example.com/quota
               default/spare-0  1      ignored; its priority -20 is below `expendable_below: -10`
+
+              NODE POOL  MIN  MAX  NODES
+              large      0    6    1 allocated
+              small      0    6    1 running
+
+              NODE                    USED  STATUS
+              node pool large:
+              large-12ddd3b54ed64248  0%    allocated for 2 s; starting
+              node pool small:
+              small-24a3cda73ba3a586  75%   75% utilized, which reaches the threshold, and consolidation is off
 
             PROVIDER  MACHINES  LISTED
             sim       2         1 s ago

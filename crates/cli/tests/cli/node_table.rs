@@ -64,7 +64,40 @@ fn width(text: &str) -> usize {
 fn fourteen_nodes_get_a_row_each() {
     let text = run(&serving(cluster(14)), "status");
     assert!(width(&text) <= 120, "{text}");
-    expect![[r#""#]].assert_eq(&text);
+    expect![[r#"
+        Ostler 0.1.0, running for 6 s
+
+        Workload demo (kubernetes), observed 0.2 s ago, planned 0.2 s ago
+          14 nodes, CPU 75%, memory 13%, 4.8960 per hour plus 1 node of unknown price, 6 pending pods
+
+          DEMAND           COUNT  STATE
+          pending pods     4      has capacity
+          default/gated-0  1      ignored; scheduling gates: example.com/quota
+          default/spare-0  1      ignored; its priority -20 is below `expendable_below: -10`
+
+          NODE POOL  MIN  MAX   NODES
+          general    0    1000  1 allocated, 13 running
+
+          NODE           TYPE          ZONE             CAPACITY   USED  PRICE    STATUS
+          ip-10-0-1-1    m6i.2xlarge   ap-northeast-1c  spot       75%   0.0480   75% utilized, which reaches the threshold, an…
+          ip-10-0-1-2    m7i.3xlarge   ap-northeast-1a  spot       75%   0.0960   unneeded; removed in 11 min at the earliest
+          ip-10-0-1-3    m5i.4xlarge   ap-northeast-1c  spot       75%   unknown  75% utilized, which reaches the threshold, an…
+          ip-10-0-1-4    m6i.5xlarge   ap-northeast-1a  on-demand  75%   0.1920   75% utilized, which reaches the threshold, an…
+          ip-10-0-1-5    m7i.6xlarge   ap-northeast-1c  spot       75%   0.2400   75% utilized, which reaches the threshold, an…
+          ip-10-0-1-6    m5i.7xlarge   ap-northeast-1a  spot       75%   0.2880   75% utilized, which reaches the threshold, an…
+          ip-10-0-1-7    m6i.8xlarge   ap-northeast-1c  spot       75%   0.3360   75% utilized, which reaches the threshold, an…
+          ip-10-0-1-8    m7i.9xlarge   ap-northeast-1a  on-demand  75%   0.3840   75% utilized, which reaches the threshold, an…
+          ip-10-0-1-9    m5i.10xlarge  ap-northeast-1c  spot       75%   0.4320   75% utilized, which reaches the threshold, an…
+          ip-10-0-1-10   m6i.11xlarge  ap-northeast-1a  spot       75%   0.4800   75% utilized, which reaches the threshold, an…
+          ip-10-0-1-11   m7i.12xlarge  ap-northeast-1c  spot       75%   0.5280   75% utilized, which reaches the threshold, an…
+          ip-10-0-1-12   m5i.13xlarge  ap-northeast-1a  on-demand  75%   0.5760   75% utilized, which reaches the threshold, an…
+          ip-10-0-1-13   m6i.14xlarge  ap-northeast-1c  spot       75%   0.6240   75% utilized, which reaches the threshold, an…
+          i-c96dbfe0-14  m7i.15xlarge  ap-northeast-1a  spot       -     0.6720   allocated for 9 s
+
+        PROVIDER  MACHINES  LISTED
+        sim       2         1 s ago
+        --- exit 0
+    "#]].assert_eq(&text);
 }
 
 #[test]

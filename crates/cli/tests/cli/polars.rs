@@ -39,43 +39,49 @@ fn status() {
           analytics: pool steady: backing off for 4 s: 4 of 4 instances are in use (quota)
 
         Workload analytics (polars), observed 0.4 s ago, planned 0.3 s ago
+          4 workers, cost unknown
           The scheduler requested 12 workers 2 s ago: target 10 (minimum 1, maximum 10), 2 ready, 6 cannot be launched now
 
           POOL    MIN  MAX  WORKERS
           spot    0    6    1 running
           steady  1    4    1 queued, 1 allocated, 1 running, 1 terminating
 
-          ID            POOL    STATE        FOR     NODE          REASON
-          i-0000002a-1  spot    running      1 h     i-0000002a-1  the scheduler asked to keep it
-          i-0000002a-2  steady  terminating  2 s     i-0000002a-2  the scheduler asked to delete it
-          i-0000002a-3  steady  running      10 min  i-0000002a-3  counts toward the target
-          i-0000002a-4  steady  allocated    20 s    -             starting
-          i-0000002a-5  steady  queued       1 s     -             waiting: the maximum is reached until other workers are terminated
+          WORKER        STATUS
+          pool spot:
+          i-0000002a-1  the scheduler asked to keep it
+          pool steady:
+          i-0000002a-2  terminating for 2 s; the scheduler asked to delete it
+          i-0000002a-3  counts toward the target
+          i-0000002a-4  allocated for 20 s; starting
+          i-0000002a-5  queued for 1 s; waiting: the maximum is reached until other workers are terminated
 
         Workload group (polars), observed 0.4 s ago, planned 0.3 s ago
+          2 workers, cost unknown
           The scheduler requested 2 workers 1 min ago: target 2 (minimum 0, maximum 8), 2 ready
 
           POOL   MIN  MAX  WORKERS
           fleet  0    8    2 running
 
-          ID             POOL   STATE    FOR     NODE           REASON
-          i-0000002a-21  fleet  running  15 min  i-0000002a-21  the scheduler asked to keep it
-          i-0000002a-22  fleet  running  15 min  i-0000002a-22  kept because its provider cannot be reached
+          WORKER         STATUS
+          i-0000002a-21  the scheduler asked to keep it
+          i-0000002a-22  kept because its provider cannot be reached
 
         Workload new (polars), observed 0.4 s ago, planned 0.3 s ago
+          0 workers
           The scheduler has not requested any workers yet: target 0 (minimum 0, maximum 8), 0 ready
 
           POOL    MIN  MAX  WORKERS
           worker  0    8    none
 
         Workload quiet (polars), observed 0.4 s ago, planned 0.3 s ago
+          1 worker, cost unknown
           The scheduler requested 1 worker 15 min ago: target 1 (minimum 0, maximum 8), 1 ready
 
           POOL    MIN  MAX  WORKERS
           worker  0    8    1 running
 
-          ID             POOL    STATE    FOR     NODE           REASON
-          i-0000002a-11  worker  running  15 min  i-0000002a-11  counts toward the target
+          WORKER         STATUS
+          i-0000002a-11  counts toward the target
 
         PROVIDER  MACHINES  LISTED
         cloud     7         0.2 s ago

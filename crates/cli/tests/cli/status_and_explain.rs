@@ -12,7 +12,8 @@ fn status_in_short() {
         Ostler 0.1.0, running for 2 h 5 min
 
         Problems
-          batch: nothing is launched or removed: cannot observe the Ray cluster: 10.0.9.1:6379 does not answer (transient) [held_unobserved]
+          batch: nothing is launched or removed: cannot observe the Ray cluster: 10.0.9.1:6379 does not answer (transient)
+            [held_unobserved]
           provider spot: cannot list machines: the credentials have expired (denied)
           demo: no node type can take 3 pending requests now
           demo: node type gpu: backing off for 25 s: no p3.2xlarge left in zone a (out_of_capacity)
@@ -24,26 +25,33 @@ fn status_in_short() {
           cpu        0    3    none
 
         Workload demo (ray), observed 0.4 s ago, planned 0.3 s ago
-          Last planned launch: 3 nodes for 0.42 per hour, at most 0.6 % above the cheapest possible
+          6 nodes, CPU 23%, memory 8%, cost unknown, 16 pending requests
+
+          DEMAND                                            COUNT  STATE
+          {CPU: 1}                                          12     has capacity
+          {CPU: 1, GPU: 1}                                  3      waiting for capacity
+            gpu: backing off after a failure
+            head: only for the head node
+            cpu: no GPU
+          STRICT_SPREAD placement group pg-7: 2 × {CPU: 2}  1      has capacity
+          request_resources: 1 × {CPU: 4}                   1      has capacity
 
           NODE TYPE  MIN  MAX  NODES
           head       0    0    1 running
           cpu        1    5    1 queued, 1 requested, 2 running, 1 draining
           gpu        0    2    none
 
-          ID            NODE TYPE  STATE      FOR        NODE          REASON
-          i-0000002a-1  head       running    2 h 3 min  010101010101  head node
-          i-0000002a-2  cpu        running    1 h        020202020202  in use
-          i-0000002a-3  cpu        running    10 min     030303030303  idle for less than the idle timeout
-          i-0000002a-5  cpu        draining   8 s        050505050505  idle for longer than the idle timeout
-          i-0000002a-6  cpu        requested  21 s       -             starting
-          i-0000002a-7  cpu        queued     1 s        -             waiting: at the limit of concurrent launches (1)
-
-          DEMAND                                            COUNT  STATE
-          {CPU: 1}                                          12     has capacity
-          {CPU: 1, GPU: 1}                                  3      waiting for capacity; gpu: backing off after a failure; head: only for the head node; cpu: no GPU
-          STRICT_SPREAD placement group pg-7: 2 × {CPU: 2}  1      has capacity
-          request_resources: 1 × {CPU: 4}                   1      has capacity
+          NODE          TYPE       USED  STATUS
+          node type head:
+          010101010101  m5.large   0%    head node
+          node type cpu:
+          020202020202  m5.xlarge  88%   in use
+          030303030303  m5.xlarge  0%    idle for less than the idle timeout
+          050505050505  m5.xlarge  0%    draining for 8 s; idle for longer than the idle timeout
+          i-0000002a-6  -          -     requested for 21 s; starting
+          i-0000002a-7  -          -     queued for 1 s; waiting: at the limit of concurrent launches (1)
+          node type old:
+          090909090909  -          0%    not managed by Ostler
 
         PROVIDER  MACHINES  LISTED
         local     4         0.2 s ago
@@ -70,34 +78,47 @@ fn status_with_the_nodes() {
           cpu        0    3    none
 
         Workload demo (ray), observed 0.4 s ago, planned 0.3 s ago
-          Session session_2026-09-21_10-13-20_1
+          6 nodes, CPU 23%, memory 8%, cost unknown, 16 pending requests
           Last planned launch: 3 nodes for 0.42 per hour, at most 0.6 % above the cheapest possible
-
-          NODE TYPE  MIN  MAX  NODES
-          head       0    0    1 running
-          cpu        1    5    1 queued, 1 requested, 2 running, 1 draining
-          gpu        0    2    none
-
-          ID            NODE TYPE  STATE      FOR        LAUNCHED FOR  MACHINE  NODE                                                      REASON
-          i-0000002a-1  head       running    2 h 3 min  -             m-1      01010101010101010101010101010101010101010101010101010101  head node
-          i-0000002a-2  cpu        running    1 h        min           m-2      02020202020202020202020202020202020202020202020202020202  in use
-          i-0000002a-3  cpu        running    10 min     demand        m-3      03030303030303030303030303030303030303030303030303030303  idle for less than the idle timeout
-          i-0000002a-5  cpu        draining   8 s        demand        m-5      05050505050505050505050505050505050505050505050505050505  idle for longer than the idle timeout
-          i-0000002a-6  cpu        requested  21 s       gang          -        -                                                         starting
-          i-0000002a-7  cpu        queued     1 s        demand        -        -                                                         waiting: at the limit of concurrent launches (1)
-
-          NODE                                                             NODE TYPE  STATUS    IDLE       ADDRESS   MACHINE TYPE  USED                                ACTIVITY
-          01010101010101010101010101010101010101010101010101010101 (head)  head       running   -          10.0.0.1  m5.large      CPU 0 of 2, memory 0B of 4GiB       the head
-          02020202020202020202020202020202020202020202020202020202         cpu        running   -          10.0.0.2  m5.xlarge     CPU 3.5 of 4, memory 4GiB of 16GiB  Busy workers on node.
-          03030303030303030303030303030303030303030303030303030303         cpu        idle      2 min 5 s  10.0.0.3  m5.xlarge     CPU 0 of 4, memory 0B of 16GiB      -
-          05050505050505050505050505050505050505050505050505050505         cpu        draining  -          10.0.0.5  m5.xlarge     CPU 0 of 4, memory 0B of 16GiB      -
-          09090909090909090909090909090909090909090909090909090909         old        idle      15 min     10.0.0.9  -             CPU 0 of 1                          -
+          Session session_2026-09-21_10-13-20_1
 
           DEMAND                                            COUNT  STATE
           {CPU: 1}                                          12     has capacity
           {CPU: 1, GPU: 1}                                  3      waiting for capacity; gpu: backing off after a failure; head: only for the head node; cpu: no GPU
           STRICT_SPREAD placement group pg-7: 2 × {CPU: 2}  1      has capacity
           request_resources: 1 × {CPU: 4}                   1      has capacity
+
+          NODE TYPE  MIN  MAX  NODES
+          head       0    0    1 running
+          cpu        1    5    1 queued, 1 requested, 2 running, 1 draining
+          gpu        0    2    none
+
+          NODE          TYPE       USED  STATUS
+          node type head:
+          010101010101  m5.large   0%    head node
+          node type cpu:
+          020202020202  m5.xlarge  88%   in use
+          030303030303  m5.xlarge  0%    idle for less than the idle timeout
+          050505050505  m5.xlarge  0%    draining for 8 s; idle for longer than the idle timeout
+          i-0000002a-6  -          -     requested for 21 s; starting
+          i-0000002a-7  -          -     queued for 1 s; waiting: at the limit of concurrent launches (1)
+          node type old:
+          090909090909  -          0%    not managed by Ostler
+
+          ID            NODE TYPE  STATE      FOR        LAUNCHED FOR  MACHINE  NODE
+          i-0000002a-1  head       running    2 h 3 min  -             m-1      01010101010101010101010101010101010101010101010101010101
+          i-0000002a-2  cpu        running    1 h        min           m-2      02020202020202020202020202020202020202020202020202020202
+          i-0000002a-3  cpu        running    10 min     demand        m-3      03030303030303030303030303030303030303030303030303030303
+          i-0000002a-5  cpu        draining   8 s        demand        m-5      05050505050505050505050505050505050505050505050505050505
+          i-0000002a-6  cpu        requested  21 s       gang          -        -
+          i-0000002a-7  cpu        queued     1 s        demand        -        -
+
+          NODE                                                             NODE TYPE  STATUS    IDLE       ADDRESS   USED                                ACTIVITY
+          01010101010101010101010101010101010101010101010101010101 (head)  head       running   -          10.0.0.1  CPU 0 of 2, memory 0B of 4GiB       the head
+          02020202020202020202020202020202020202020202020202020202         cpu        running   -          10.0.0.2  CPU 3.5 of 4, memory 4GiB of 16GiB  Busy workers on node.
+          03030303030303030303030303030303030303030303030303030303         cpu        idle      2 min 5 s  10.0.0.3  CPU 0 of 4, memory 0B of 16GiB      -
+          05050505050505050505050505050505050505050505050505050505         cpu        draining  -          10.0.0.5  CPU 0 of 4, memory 0B of 16GiB      -
+          09090909090909090909090909090909090909090909090909090909         old        idle      15 min     10.0.0.9  CPU 0 of 1                          -
 
         PROVIDER  MACHINES  LISTED
         local     4         0.2 s ago

@@ -124,31 +124,35 @@ fn a_large_cluster_with_foreign_text_fits_a_screen() {
           demo: node 09090909 belongs to a node type that is not configured
 
         Workload demo (ray), observed 0.4 s ago, planned 0.3 s ago
-          Last planned launch: 3 nodes for 0.42 per hour, at most 0.6 % above the cheapest possible
+          2007 nodes, CPU 87%, memory 25%, cost unknown, 16 pending requests
+
+          DEMAND                                            COUNT  STATE
+          {CPU: 1}                                          12     has capacity
+          {CPU: 1, GPU: 1}                                  3      waiting for capacity
+            計算用: backing off after a failure
+            head: only for the head node
+            cpu: no GPU
+          STRICT_SPREAD placement group pg-7: 2 × {CPU: 2}  1      has capacity
+          request_resources: 1 × {CPU: 4}                   1      has capacity
 
           NODE TYPE  MIN  MAX  NODES
           head       0    0    1 running
           cpu        1    5    1 queued, 1 requested, 2 running, 1 draining
           計算用     0    2    none
 
-          ID            NODE TYPE  STATE               FOR   NODE          REASON
-          i-0000002a-7  cpu        termination_failed  1 s   -             waiting: at the limit of concurrent launches (1)
-          i-0000002a-5  cpu        draining            8 s   050505050505  idle for longer than the idle timeout
-          i-0000002a-6  cpu        requested           21 s  -             starting
-          i-0           cpu        running             1 h   020202020202  in use
-          i-1           cpu        running             1 h   020202020202  in use
-          i-2           cpu        running             1 h   020202020202  in use
-          i-3           cpu        running             1 h   020202020202  in use
-          i-4           cpu        running             1 h   020202020202  in use
-          i-5           cpu        running             1 h   020202020202  in use
-          i-6           cpu        running             1 h   020202020202  in use
-          … and 1996 more; `ostler status -v` lists all
-
-          DEMAND                                            COUNT  STATE
-          {CPU: 1}                                          12     has capacity
-          {CPU: 1, GPU: 1}                                  3      waiting for capacity; 計算用: backing off after a failure; head: only for the head node; cpu: no GPU
-          STRICT_SPREAD placement group pg-7: 2 × {CPU: 2}  1      has capacity
-          request_resources: 1 × {CPU: 4}                   1      has capacity
+          NODE          TYPE       USED  STATUS
+          node type cpu:
+          i-0000002a-7  -          -     termination_failed for 1 s; waiting: at the limit of concurrent launches (1)
+          050505050505  m5.xlarge  0%    draining for 8 s; idle for longer than the idle timeout
+          i-0000002a-6  -          -     requested for 21 s; starting
+          020202020202  m5.xlarge  88%   in use
+          020202020202  m5.xlarge  88%   in use
+          020202020202  m5.xlarge  88%   in use
+          020202020202  m5.xlarge  88%   in use
+          020202020202  m5.xlarge  88%   in use
+          020202020202  m5.xlarge  88%   in use
+          020202020202  m5.xlarge  88%   in use
+          … and 1997 more; `ostler status -v` lists all
 
         PROVIDER  MACHINES  LISTED
         local     4         0.2 s ago

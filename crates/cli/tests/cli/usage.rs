@@ -123,22 +123,29 @@ fn help_and_version_are_results() {
         Try:
           demo      Try a simulated cluster in the browser
           savings   Show what the nodes of a cluster would cost under Ostler, now or over a recorded time
+          record    Record what a Kubernetes or Ray cluster does, for `ostler savings --from`, without changing anything
 
         Set up:
           init      Write a first configuration, or convert that of your autoscaler
           check     Check a configuration file
-          run       Run the autoscaler
           handover  Move a cluster from Karpenter or Cluster Autoscaler to Ostler, or back
+
+        Run:
+          run       Run the autoscaler
+          start     Run the autoscaler in the background, in place of Ray's own or of an Ostler that runs
+          stop      Stop the Ostler of this host, and give a Ray cluster back to Ray's autoscaler
+          down      Drain and terminate every machine that Ostler launched
 
         Operate:
           status    Show the problems, nodes and pending demand of a running Ostler
           explain   Explain why a node, pod or request is waiting, kept, removed or refused
           journal   Show past decisions and their reasons
           pause     Stop launching and removing nodes
+          resume    Launch and remove nodes again
 
         Other commands:
-          offerings, record, start, stop, resume, drain, protect, unprotect, cap, uncap,
-          adopt, down, sim, snapshot, plan, replay, kuberay-autoscaler, completions, man, version
+          offerings, drain, protect, unprotect, cap, uncap, adopt, sim, snapshot, plan,
+          replay, kuberay-autoscaler, completions, man, version
 
         Options:
           -h, --help     Print help
