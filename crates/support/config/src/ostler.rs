@@ -56,7 +56,7 @@ one_of! {
 }
 
 /// Reads and validates a whole `ostler.yaml`. Problems are reported to the file. Returns `None` if the root is not a
-/// mapping, or a provider cannot be read.
+/// mapping.
 pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configuration> {
     let settings: OstlerFile = root.read_section()?;
     let store = service::resolve_store(settings.store, root.file, &root.file.stem());
@@ -80,11 +80,10 @@ pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configu
         call_limits.insert(name.as_str().into(), Settings::read(&cursor));
     }
 
-    // A provider that could not be read has been reported. Its pools would each add that there is no such provider.
-    if root.file.has_errors()
-        && providers_cursor.entries().is_some_and(|entries| entries.count() > providers.len())
-    {
-        return None;
+    for cursor in providers_cursor.entries().into_iter().flatten() {
+        if root.file.has_errors() && !providers.contains_key(cursor.key) {
+            root.file.unreadable_providers.borrow_mut().push(cursor.key.to_owned());
+        }
     }
 
     if root.file.overrides.address.is_some() && settings.workloads.0.len() > 1 {

@@ -72,9 +72,11 @@ pub(crate) fn check_pool(
     max: u32,
     providers: &Providers,
 ) -> CheckedPool {
-    // A missing `provider` or `max` has already been reported, and should not cause a second error.
+    // A missing `provider` or `max` has already been reported, and should not cause a second error. Nor should a
+    // provider whose own section is wrong.
+    let is_unreadable = cursor.file.unreadable_providers.borrow().iter().any(|name| name == provider);
     let provider_config = providers.get(provider);
-    if provider_config.is_none() && cursor.key("provider").is_set() {
+    if provider_config.is_none() && !is_unreadable && cursor.key("provider").is_set() {
         let message = format!("{}: there is no provider `{provider}`", cursor.key("provider"));
         let names = providers.keys().map(ProviderId::as_str);
         cursor.key("provider").error(Code::UnknownProvider, message, suggest(provider, names));

@@ -20,6 +20,8 @@ pub(crate) struct SourceFile<'a> {
     is_scenario: bool,
     /// Whether this is a cluster file for one of Ray's own node providers. Whatever `ray up` accepts is then valid.
     pub(crate) is_for_ray_up: Cell<bool>,
+    /// The providers that the file has, but whose sections could not be read. An error has been reported for each.
+    pub(crate) unreadable_providers: RefCell<Vec<String>>,
     diagnostics: RefCell<Vec<Diagnostic>>,
     /// The number of diagnostics beyond [`MAX_SHOWN`].
     omitted: Cell<usize>,
@@ -44,6 +46,7 @@ impl<'a> SourceFile<'a> {
             diagnostics: RefCell::default(),
             omitted: Cell::default(),
             has_errors: Cell::default(),
+            unreadable_providers: RefCell::default(),
         }
     }
 
