@@ -82,6 +82,9 @@ def main(ostler: str) -> None:
             check_figures(page, result)
             check_names(page)
             check_access(page)
+            if width > 1000:
+                hidden = page.locator("#comparison").evaluate("section => section.scrollWidth - section.clientWidth")
+                assert hidden <= 0, f"{hidden} px of the table are cut off"
             print(f"{theme} theme, {width} px wide: ok", flush=True)
 
 

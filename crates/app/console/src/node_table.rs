@@ -6,6 +6,7 @@ use crate::language::Language;
 use ostler_lifecycle::StateName;
 use ostler_model::{NodeStatus, Price, Timestamp};
 use ostler_planner::{InstanceReport, KubeKeepReason, Reason, Vocabulary};
+use ostler_scaling::ray::types::KeepReason;
 use ostler_wire::{PreviewVerdict, WorkloadStatus};
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -112,6 +113,8 @@ fn outlook(row: &Row<'_>, vocabulary: Vocabulary, now: Timestamp) -> String {
         parts.extend(decision(record, vocabulary, now));
     } else if let Some(preview) = row.preview() {
         parts.push(preview_text(preview, now, Language::English));
+    } else if row.line.is_some_and(|line| line.node.head) {
+        parts.push(Reason::Kept { why: KeepReason::Head }.text(vocabulary, now));
     } else {
         parts.push(Reason::NodeKept { why: KubeKeepReason::Unmanaged }.text(vocabulary, now));
     }

@@ -54,7 +54,7 @@ fn an_hour_side_by_side_with_another_file() {
           Ostler     0.6033  50% less  3.02        0         4          0.0 s        0.0 s        0.0 s       0
           four.yaml  0.9015  25% less  4.51        0         2          0.0 s        0.0 s        0.0 s       0
 
-        The saving of 0.5967 comes from idle nodes (-0.0022), tighter packing (0.5989) and other types (0).
+        The saving of 0.5967 comes from tighter packing (0.5989), less 0.0022 that Ostler spends elsewhere.
         Tied up by the wait before a removal: up to 0.2250. To free it, lower `scale_down.unneeded` or `scale_down.empty`.
 
         Recorded from 21 September 2026, 14:13 to 21 September 2026, 15:13 (UTC).
