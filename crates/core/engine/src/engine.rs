@@ -6,7 +6,8 @@
 //! 4. After the commit, the engine dispatches the effects that the records require, and publishes the status.
 //!
 //! Each workload has at most one load, plan or commit in progress. Inputs that arrive meanwhile are stored for the next
-//! cycle. Only the [search for savings](crate::search_schedule) runs beside that cycle. Before each input, the engine checks for clock jumps, so that a suspended host does not make timeouts expire.
+//! cycle. Only the [search for savings](crate::search_schedule) runs beside that cycle. Before each input, the engine
+//! checks for clock jumps, so that a suspended host does not make timeouts expire.
 //!
 //! A *workload* is one Ray, Kubernetes or Polars cluster, and the engine's state for it is a [`WorkloadSession`]. An
 //! *instance record* is the stored state of one machine, and an *effect* is the call, such as a launch, that its state

@@ -27,7 +27,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use needs::Needs;
 use ostler_model::kube::{Expander, node_labels};
-use ostler_model::{Labels, Offering, OfferingIx, PoolKind, PoolName, Quantity};
+use ostler_model::{Labels, Offering, OfferingIx, PoolKind, PoolName, Quantity, Resources};
 
 /// Up to this many offerings are not narrowed, because that would save no time.
 pub const NARROWING_THRESHOLD: usize = 100;
@@ -50,6 +50,8 @@ struct PoolShortlist {
     /// The needs for which `offerings` were chosen. `None` if they are not from the present source.
     needs: Option<Needs>,
     offerings: Vec<Offering>,
+    /// The most of each resource among all offerings of the source, when they were last read.
+    largest: Resources,
 }
 
 impl Shortlist {
@@ -62,7 +64,12 @@ impl Shortlist {
             let pool = match previous.remove(&name) {
                 Some(pool) if pool.source.has_same_offerings(&*source) => PoolShortlist { source, ..pool },
                 Some(pool) => PoolShortlist { source, needs: None, ..pool },
-                None => PoolShortlist { source, needs: None, offerings: Vec::new() },
+                None => PoolShortlist {
+                    source,
+                    needs: None,
+                    offerings: Vec::new(),
+                    largest: Resources::default(),
+                },
             };
             self.pools.insert(name, pool);
         }
@@ -98,11 +105,18 @@ impl Shortlist {
         }
 
         for (name, pool) in &mut self.pools {
-            let pool_needs = needs.for_pool(name);
-            if pool.needs.as_ref() != Some(&pool_needs) {
-                pool.offerings = narrow_catalogue(&pool.source.offerings(), &pool_needs, snapshot);
-                pool.needs = Some(pool_needs);
+            if pool.needs == Some(needs.for_pool(name, &pool.largest)) {
+                continue;
             }
+
+            let all = pool.source.offerings();
+            pool.largest = Resources::default();
+            for offering in &all {
+                pool.largest.raise_to(&offering.resources);
+            }
+            let pool_needs = needs.for_pool(name, &pool.largest);
+            pool.offerings = narrow_catalogue(&all, &pool_needs, snapshot);
+            pool.needs = Some(pool_needs);
         }
 
         // A representative is alone in its pool, so it is never dominated.

@@ -81,15 +81,21 @@ impl Needs {
     }
 
     /// The needs without what concerns only the offerings of other pools, so that a launch in one pool does not change
-    /// the needs of the rest.
-    pub(super) fn for_pool(&self, pool: &PoolName) -> Self {
+    /// the needs of the rest. `largest` is the most that a machine of the pool has of each resource.
+    pub(super) fn for_pool(&self, pool: &PoolName, largest: &Resources) -> Self {
+        // Once the pods request more than any machine has, a further change of their total makes no difference.
+        let mut pods = self.pods.clone();
+        for (name, maximum) in pods.iter_mut().flat_map(|pods| pods.useful_maximum.0.iter_mut()) {
+            *maximum = largest.get(name).min(*maximum);
+        }
+
         Self {
             referenced: ids_in_pool(&self.referenced, pool),
             refused_scopes: self.refused_scopes.clone(),
             examples: self.examples.for_pool(pool),
             spot_markets: self.spot_markets,
             limited_resources: self.limited_resources.clone(),
-            pods: self.pods.clone(),
+            pods,
         }
     }
 
