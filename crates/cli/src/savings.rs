@@ -170,8 +170,11 @@ fn apply_converted_settings(
     };
 
     let nodes = Vec::from_iter(&input.cluster.nodes);
+    let specs = input.cluster.specs.iter();
     let converted =
-        match Converted::from_conversion(&conversion, &nodes, input.cluster.specs.iter(), has_user_prices) {
+        match Converted::from_conversion(&conversion, &nodes, specs, has_user_prices, |workload| {
+            ostler_daemon::offerings_for_estimate(workload, &input.cluster)
+        }) {
             Ok(Some(converted)) => converted,
             Ok(None) => return Ok(None),
             Err(reason) => {

@@ -137,7 +137,8 @@ pub struct Converted {
 
 impl Converted {
     /// Loads a conversion. Returns `None` if it is from Karpenter, but no node belongs to a NodePool. `has_own_prices`
-    /// means that the user supplies prices, so the offerings' built-in prices are set to zero.
+    /// means that the user supplies prices, so the offerings' built-in prices are set to zero. `choose_offerings`
+    /// returns the offerings to use, which must include those of the nodes.
     ///
     /// The conversion may come from a recording, so it cannot read files or environment variables, and no prices are
     /// fetched.
@@ -146,6 +147,7 @@ impl Converted {
         nodes: &[&KubeNode],
         specs: impl Iterator<Item = &'c PodSpec> + Clone,
         has_own_prices: bool,
+        choose_offerings: impl FnOnce(&WorkloadConfig) -> Vec<Offering>,
     ) -> Result<Option<Self>, String> {
         let node_pools_in_use = label_values(nodes, NODE_POOL);
         if conversion.from == Autoscaler::Karpenter && node_pools_in_use.is_empty() {
@@ -172,7 +174,7 @@ impl Converted {
         workload.expansion.selected = workload.expansion.selected_by(specs, &DeviceClasses::default());
         let workload = expand_in_zones(&workload, label_values(nodes, ZONE));
 
-        let mut offerings = Vec::from_iter(workload.all_offerings());
+        let mut offerings = choose_offerings(&workload);
         if !are_types_known(&offerings, &node_pools_in_use) {
             offerings.clear();
         }

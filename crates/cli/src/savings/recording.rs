@@ -221,7 +221,13 @@ impl Settings {
     fn apply_conversion(&mut self, history: &History, has_user_prices: bool) -> Result<(), String> {
         let Some(conversion) = &history.conversion else { return Ok(()) };
         let nodes = Vec::from_iter(history.kube_nodes());
-        let converted = Converted::from_conversion(conversion, &nodes, history.pod_specs(), has_user_prices);
+        let converted = Converted::from_conversion(
+            conversion,
+            &nodes,
+            history.pod_specs(),
+            has_user_prices,
+            |workload| workload.all_offerings().collect(),
+        );
 
         if let Some(Converted { from, policy, offerings }) =
             converted.map_err(|reason| super::invalid_conversion_warning(&reason))?

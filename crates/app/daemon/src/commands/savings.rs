@@ -4,6 +4,8 @@
 
 mod offerings;
 
+pub use offerings::offerings_for_estimate;
+
 use crate::clock::now;
 use crate::commands::pricing::Pricing;
 use crate::error::DaemonError;
@@ -51,7 +53,7 @@ pub(crate) fn estimate_input(
 ) -> SavingsInput {
     SavingsInput {
         now: now(),
-        offerings: offerings::for_estimate(config, &cluster),
+        offerings: offerings_for_estimate(config, &cluster),
         cluster,
         policy: config.policy.clone(),
         members: BTreeMap::new(),

@@ -15,7 +15,7 @@ const UNNARROWED_MAX: usize = 20_000;
 
 /// The workload's offerings. Of very many, only those are returned that describe a node of the cluster, or that the
 /// planner could choose for its pods.
-pub(super) fn for_estimate(config: &WorkloadConfig, cluster: &Arc<Cluster>) -> Vec<Offering> {
+pub fn offerings_for_estimate(config: &WorkloadConfig, cluster: &Arc<Cluster>) -> Vec<Offering> {
     let pools = config.expansion.expanded_pools().values();
     if pools.map(|pool| pool.selection().types().len()).sum::<usize>() <= UNNARROWED_MAX {
         return config.all_offerings().collect();
@@ -115,7 +115,7 @@ mod tests {
         };
         let cluster = Arc::new(Cluster { nodes: vec![node], ..Cluster::default() });
 
-        let offerings = for_estimate(&configuration(&text).workloads[0], &cluster);
+        let offerings = offerings_for_estimate(&configuration(&text).workloads[0], &cluster);
         assert!(offerings.len() < UNNARROWED_MAX / 4, "{}", offerings.len());
         assert!(offerings.iter().any(|offering| offering.id.as_str() == "p3/m5.8xlarge-on-demand-b"));
         let class = |offering| machine_class(offering, &Restriction::MACHINE_CLASS);
