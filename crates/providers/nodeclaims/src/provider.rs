@@ -380,7 +380,7 @@ impl Provider for NodeClaimsProvider {
         let single_pool = ConvertedPools::default();
         single_pool.configure(std::slice::from_ref(pool));
 
-        // This runs for each of thousands of offerings, so it reuses the claims that `check` has just read.
+        // This runs for each pool, so it reuses the claims that `check` has just read.
         let cached = self.cache.claims.last_known();
         let unadopted = unadopted_claims(&cached);
 

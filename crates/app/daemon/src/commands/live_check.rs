@@ -188,7 +188,7 @@ fn other_schedulers_warning(workload: &WorkloadConfig, state: &WorkloadState) ->
 }
 
 /// Tests the providers that run code of the user (`exec`, `webhook` and `slurm`), by launching and terminating one
-/// machine of each of their offerings. `scratch` must be an empty directory.
+/// machine of each of their pools. `scratch` must be an empty directory.
 pub async fn try_launches(config: &Configuration, scratch: &Path) -> Vec<LiveProblem> {
     let factory = &ClientFactory::new(Purpose::TryLaunches);
     let before_restart = trial_configuration(config, scratch, TrialPhase::BeforeRestart);
