@@ -200,11 +200,14 @@ fn workload_problems(workload: &WorkloadView) -> Vec<String> {
     let WorkloadView { pool_term, pools, demand, warnings, faults, .. } = workload;
     let mut problems = Vec::new();
 
-    let unplaced: u64 =
-        demand.iter().filter(|demand| demand.kind != "pod").map(|demand| demand.unplaced).sum();
-    if unplaced > 0 {
-        let requests = pluralize(unplaced, "pending request");
-        problems.push(format!("no {pool_term} can take {requests} now"));
+    for (is_impossible, when) in [(true, "at any time"), (false, "now")] {
+        let entries =
+            demand.iter().filter(|demand| demand.kind != "pod" && demand.is_impossible == is_impossible);
+        let unplaced: u64 = entries.map(|demand| demand.unplaced).sum();
+        if unplaced > 0 {
+            let requests = pluralize(unplaced, "pending request");
+            problems.push(format!("no {pool_term} can take {requests} {when}"));
+        }
     }
     for pool in pools {
         if let Some(problem) = &pool.problem {

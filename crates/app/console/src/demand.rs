@@ -25,6 +25,9 @@ pub struct DemandView {
     pub count: u64,
     /// How many of the requests the plan did not place, because no pool can satisfy them or because it ignores the pod.
     pub unplaced: u64,
+    /// Whether no machine of any pool could ever satisfy the requests. JSON has this in the plan's report.
+    #[serde(skip)]
+    pub is_impossible: bool,
     /// A description of the request, such as its resources.
     pub what: String,
     /// The planner's verdict, such as `has capacity` or `waiting for capacity`.
@@ -80,6 +83,7 @@ fn observed_demand(demand: &Demand, vocabulary: Vocabulary, state: &str) -> Vec<
         index,
         count,
         unplaced: 0,
+        is_impossible: false,
         what,
         state: state.to_owned(),
         why: Vec::new(),
@@ -112,6 +116,7 @@ fn unplaced_view(
         index: demand.index,
         count,
         unplaced,
+        is_impossible: demand.impossible,
         what: demand.demand.clone(),
         state: if unplaced < count {
             tr!(language, "{unplaced} of {count} {verdict}", "{count} 件中 {unplaced} 件は{verdict}")
@@ -131,6 +136,7 @@ fn pod_views(report: &PodsReport, language: Language) -> Vec<DemandView> {
             index: 0,
             count: report.placed,
             unplaced: 0,
+            is_impossible: false,
             what: "pending pods".to_owned(),
             state: language.pick(HAS_CAPACITY).to_owned(),
             why: Vec::new(),
@@ -142,6 +148,7 @@ fn pod_views(report: &PodsReport, language: Language) -> Vec<DemandView> {
             index,
             count: 1,
             unplaced: 1,
+            is_impossible: false,
             what: pod.clone(),
             state: language.pick(["ignored", "対象外"]).to_owned(),
             why: vec![reason.clone()],

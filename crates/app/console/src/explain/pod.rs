@@ -79,6 +79,9 @@ fn describe_bound_pod(
         Some(Reason::NodeKept { why: keep_reason }) if is_kept_by(keep_reason, &pod.name) => {
             tr!(language, "yes: {why}", "はい: {why}")
         }
+        Some(Reason::NodeKept { why: KubeKeepReason::AwaitsUnneededTime }) => {
+            tr!(language, "no; the node is unneeded", "いいえ。ノードは不要")
+        }
         Some(Reason::NodeKept { .. }) => {
             tr!(language, "no, but the node stays: {why}", "いいえ。ただしノードは残る: {why}")
         }

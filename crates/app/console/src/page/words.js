@@ -145,8 +145,8 @@ export function podName(name) {
 /** What machines are called, by id; also those that are gone. */
 export const names = new Map();
 
-/** In a demo machines are numbered. */
+/** The tutorial's worlds number their machines. Elsewhere a machine has the name that `ostler explain` accepts. */
 export function machineName(id) {
-  const number = clock.tick && /:i-.*-(\d+)$/.exec(id);
+  const number = clock.inTicks && /:i-.*-(\d+)$/.exec(id);
   return number ? `node-${number[1]}` : names.get(id) || id.slice(id.indexOf(":") + 1);
 }

@@ -339,7 +339,7 @@ fn removal_reason(record: &InstanceReport) -> Option<&Reason> {
 /// The [`removal_reason`] as a short text, with the time until the removal if that is known.
 fn removal_text(report: &Report, record: &InstanceReport) -> Option<String> {
     let why = if let Some(removal_at) = record.removal_at {
-        format!("unneeded, in about {}", Millis::secs(removal_at.since(report.at).0.div_ceil(1000)))
+        format!("unneeded, in {} at the earliest", Millis::secs(removal_at.since(report.at).0.div_ceil(1000)))
     } else {
         removal_reason(record)?.text(VOCABULARY, report.at)
     };
