@@ -45,6 +45,18 @@ pub(super) struct Update {
     pub(super) has_changed: bool,
     /// The drains that have begun and the pods that have left since the last update, each with its time.
     pub(super) events: Vec<(Timestamp, DisruptionEvent)>,
+    /// The indexes of the cluster's pods by node. Built only once a node is gone, and then for all nodes at once.
+    pods_by_node: Option<BTreeMap<NodeId, Vec<usize>>>,
+}
+
+fn index_pods_by_node(cluster: &Cluster) -> BTreeMap<NodeId, Vec<usize>> {
+    let mut by_node: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
+    for (index, pod) in cluster.pods.iter().enumerate() {
+        if let Some(node) = &pod.node {
+            by_node.entry(node.clone()).or_default().push(index);
+        }
+    }
+    by_node
 }
 
 /// Updates the workload's open disruptions, and adds those that are new.
@@ -232,8 +244,10 @@ impl ClusterView<'_> {
         let mut departed = if is_imposed(cause) { known.departed.clone() } else { Vec::new() };
         // The pods of a node that is gone are lost with it, although Kubernetes lists them for a while.
         if node.outcome == NodeOutcome::Removed {
-            for pod in &self.cluster.pods {
-                if pod.node.as_ref() == Some(&node.name) && !pod.is_daemon_or_mirror() {
+            let pods_by_node = update.pods_by_node.get_or_insert_with(|| index_pods_by_node(self.cluster));
+            for &index in pods_by_node.get(&node.name).into_iter().flatten() {
+                let pod = &self.cluster.pods[index];
+                if !pod.is_daemon_or_mirror() {
                     departed
                         .push(DisruptedPod { left_at: Some(self.report.at), ..pod_entry(self.cluster, pod) });
                 }

@@ -52,8 +52,11 @@ impl KnownNodes {
     /// Notes the pods that have left the known nodes since the previous plan, and the providers' termination notices.
     pub(super) fn observe(&mut self, view: &ClusterView<'_>) {
         let now = view.report.at;
-        let mut departures = departures(&self.cluster, view.cluster, now);
-        self.cluster = view.cluster.clone();
+        let previous = std::mem::replace(&mut self.cluster, view.cluster.clone());
+        if self.nodes.is_empty() {
+            return;
+        }
+        let mut departures = departures(&previous, view.cluster, now);
 
         let ready: HashSet<&NodeId> =
             view.cluster.nodes.iter().filter(|node| node.ready).map(|node| &node.id).collect();
