@@ -66,9 +66,16 @@ impl SearchSchedule {
     }
 
     fn pause_after(&self, search: FinishedSearch, policy: &KubePolicy) -> Millis {
-        let steady = Millis(shortest_wait(policy).0 / SEARCHES_PER_WAIT).min(PAUSE);
-        let factor = if self.has_changed { THROTTLE_FACTOR } else { THROTTLE_FACTOR_AT_REST };
-        Millis(search.duration.0.saturating_mul(factor)).clamp(steady, PAUSE_MAX)
+        let wait = shortest_wait(policy);
+        let steady = Millis(wait.0 / SEARCHES_PER_WAIT).min(PAUSE);
+        let times_duration = |factor: u64| Millis(search.duration.0.saturating_mul(factor));
+
+        let mut pause = times_duration(THROTTLE_FACTOR).max(steady);
+        // A timer can end in an unchanged cluster too, so the longer pause must not exceed the wait itself.
+        if !self.has_changed {
+            pause = pause.max(times_duration(THROTTLE_FACTOR_AT_REST).min(wait));
+        }
+        pause.min(PAUSE_MAX)
     }
 
     /// Ends the search that began at `began_at`. `result` is `None` if it has failed, and the previous result then
@@ -135,6 +142,7 @@ mod tests {
     fn a_short_wait_shortens_the_pause() {
         let policy = KubePolicy { unneeded: Millis::secs(20), ..KubePolicy::default() };
         assert_eq!(pause(Millis(10), &policy, true), 2);
+        assert_eq!(pause(Millis(400), &policy, false), 20);
     }
 
     #[test]
