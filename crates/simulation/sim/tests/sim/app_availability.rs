@@ -25,8 +25,8 @@ fn check_days(seeds: impl Iterator<Item = u64>) {
 #[test]
 fn apps_stay_available_on_a_few_days() {
     // Day 14 begins with many blocked nodes. On day 31, a drain begins just before the other replica of a StatefulSet
-    // is gone, and on day 251 two replicas of one stop at the same time. On day 50, a second replica that spreads over
-    // hosts arrives on a node just before its drain.
+    // is gone, and on day 251 a node is due for its drain while a replica stops in another zone. On day 50, a second
+    // replica that spreads over hosts arrives on a node just before its drain.
     check_days([0, 1, 2, 14, 31, 50, 251].into_iter());
 }
 

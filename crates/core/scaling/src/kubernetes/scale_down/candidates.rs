@@ -174,6 +174,7 @@ impl<'a> Candidates<'a> {
         let overspend = target_price::update_overspend(sim, templates, &pod_costs, &groups);
         let rules = RuleContext::new(sim, keep::machines_awaiting_pods(sim, &decision.placed));
         let mut blocking_pending_pods = keep::blocking_pending_pods(sim, &decision.placed);
+        let stopping_replicas = topology_spread::StoppingReplicas::new(sim);
         let newest_pod_at = sim.input.cluster.pods.iter().map(|pod| pod.created_at).max().unwrap_or_default();
 
         let mut machines = Vec::with_capacity(sim.input.machines.len());
@@ -186,7 +187,7 @@ impl<'a> Candidates<'a> {
                 rules.keep_reason(machine)
             };
             let temporary_blocker = if keep_reason.is_none() {
-                rules.temporary_blocker(machine).or_else(|| topology_spread::stopping_replica(sim, machine))
+                rules.temporary_blocker(machine).or_else(|| stopping_replicas.blocker(sim, machine))
             } else {
                 None
             };

@@ -5,10 +5,11 @@
 //! Neither rule keeps any other machine that [must be removed](must_be_removed).
 
 use crate::fleet::MachineIx;
+use crate::kubernetes::bound_pods::BoundPod;
 use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
 use crate::kubernetes::simulation::Simulation;
 use crate::kubernetes::types::KeepReason;
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::kube::{HOSTNAME, KubeNode};
 use ostler_model::{OfferingIx, RemovalCause, SpecIx};
@@ -45,18 +46,37 @@ impl ProtectedSpreads {
     }
 }
 
-/// Names a stopping pod on the machine whose successor has yet to be created, and must spread over zones.
+/// The stopping pods whose successors have yet to be created and must spread over zones, by their replica counters.
 ///
-/// Stopping pods count in no domain. So while two replicas of a StatefulSet stop, a simulated drain finds room for one
-/// in the zone of the other, where only one of their successors will be allowed. The drain must wait until they exist.
-pub(super) fn stopping_replica(sim: &Simulation<'_>, machine: MachineIx) -> Option<KeepReason> {
-    let spreads_over_zones = |spec: SpecIx| {
-        let mut constraints = sim.cluster.spec(spec).into_iter().flat_map(|spec| &spec.spread);
-        constraints.any(|constraint| &*constraint.topology != HOSTNAME)
-    };
-    let pod = sim.movable_pods(machine).find(|pod| pod.is_terminating && spreads_over_zones(pod.spec))?;
-    let reason = KeepReason::WouldCollapseSpread { pod: pod.full_pod(sim.input).name.clone() };
-    (!may_give_up_domains(sim, machine)).then_some(reason)
+/// Stopping pods count in no domain. So while a replica of a StatefulSet stops, a simulated drain finds room for another
+/// replica in its zone, where only one of their successors will be allowed. The drain must wait until they exist.
+pub(super) struct StoppingReplicas(BTreeMap<u32, BoundPod>);
+
+impl StoppingReplicas {
+    pub(super) fn new(sim: &Simulation<'_>) -> Self {
+        let pods = sim.input.machine_indices().flat_map(|machine| sim.movable_pods(machine));
+        let mut by_counter = BTreeMap::new();
+        for pod in pods.filter(|pod| pod.is_terminating && spreads_over_zones(sim, pod.spec)) {
+            by_counter.extend(sim.cluster.spread_counters(pod.spec).map(|counter| (counter, pod)));
+        }
+        Self(by_counter)
+    }
+
+    /// Keeps the machine while a replica of one of its pods stops, on this machine or on any other.
+    pub(super) fn blocker(&self, sim: &Simulation<'_>, machine: MachineIx) -> Option<KeepReason> {
+        if self.0.is_empty() || may_give_up_domains(sim, machine) {
+            return None;
+        }
+        let mut counters = sim.movable_specs(machine).flat_map(|spec| sim.cluster.spread_counters(spec));
+        let stopping = counters.find_map(|counter| self.0.get(&counter))?;
+        Some(KeepReason::WouldCollapseSpread { pod: stopping.full_pod(sim.input).name.clone() })
+    }
+}
+
+/// Whether the spec has a hard topology spread constraint on a label other than the hostname, such as the zone.
+fn spreads_over_zones(sim: &Simulation<'_>, spec: SpecIx) -> bool {
+    let Some(spec) = sim.cluster.spec(spec) else { return false };
+    spec.spread.iter().any(|constraint| &*constraint.topology != HOSTNAME)
 }
 
 /// Whether the spec has a hard topology spread constraint on the hostname label.
@@ -135,11 +155,9 @@ fn are_domains_offered(
     })
 }
 
-/// Whether a pod on the machine has a hard topology spread constraint on a label other than the hostname, such as the
-/// zone.
+/// Whether a pod on the machine [spreads over zones](spreads_over_zones).
 pub(super) fn has_zonal_spread(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    let specs = sim.movable_specs(machine).filter_map(|spec| sim.cluster.spec(spec));
-    specs.flat_map(|spec| &spec.spread).any(|constraint| &*constraint.topology != HOSTNAME)
+    sim.movable_specs(machine).any(|spec| spreads_over_zones(sim, spec))
 }
 
 /// Whether the machine's evicted pods may stay pending until its node is deleted. Until then the node is an empty
