@@ -1,5 +1,5 @@
 # Nodes that cost a tenth too much are replaced after 105 minutes, and each pod moves once.
-end: 115min
+end: 116min
 speed: {poll: 30s}
 providers:
   cloud: {boots: 60s}

@@ -200,7 +200,8 @@ class Transcripts(unittest.TestCase):
         with self.running():
             self.check(HAND_OVER_ONE)
             self.check(HAND_OVER_ALL)
-            self.wait_for(EXPLAIN_NODE, "node_kept")
+            # The node is closed until a search for savings finds that it should receive the pods of another.
+            self.wait_for(EXPLAIN_NODE, "forbids it [node_kept]")
             self.check(EXPLAIN_NODE)
 
             example_cluster.add_pending_pod(cluster)

@@ -51,7 +51,7 @@ timeline:
             simulated  10 min
             requests   40 served, 0 waiting
             wait       median 31.2 s, p95 31.2 s, max 31.2 s, mean 23.2 s
-            machines   32 launched, 4910 machine-seconds, cost 0.3356
+            machines   32 launched, 4914 machine-seconds, cost 0.3358
             failures   0 by Ostler, 1 by others
         "#]],
     );
