@@ -20,11 +20,11 @@ fn mock_response(path: &str) -> Option<Value> {
         "/apis/karpenter.k8s.aws/v1/ec2nodeclasses/default" => {
             json!({"metadata": {}, "status": {"amis": [image], "subnets": [{"zone": "eu-west-1b"}]}})
         }
-        "/apis/karpenter.sh/v1/nodeclaims" => json!({"metadata": {}, "items": []}),
+        "/apis/karpenter.sh/v1/nodeclaims" => json!({"metadata": {"resourceVersion": "1"}, "items": []}),
         "/apis/karpenter.sh/v1/nodepools" => {
             let class = json!({"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": "default"});
             let spec = json!({"template": {"spec": {"nodeClassRef": class}}});
-            json!({"metadata": {}, "items": [{"metadata": {"name": "general"}, "spec": spec}]})
+            json!({"metadata": {"resourceVersion": "1"}, "items": [{"metadata": {"name": "general"}, "spec": spec}]})
         }
         _ => return None,
     })
