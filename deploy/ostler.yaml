@@ -108,7 +108,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           resources:
-            requests: {cpu: 100m, memory: 128Mi}
+            requests: {cpu: 350m, memory: 384Mi}
             limits: {memory: 2Gi}
           volumeMounts:
             - {name: config, mountPath: /etc/ostler, readOnly: true}

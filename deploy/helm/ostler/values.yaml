@@ -70,7 +70,7 @@ alerts: {enabled: false, labels: {}}
 dashboard: {enabled: false, labels: {grafana_dashboard: "1"}}
 
 resources:
-  requests: {cpu: 100m, memory: 128Mi}
+  requests: {cpu: 350m, memory: 384Mi}
   limits: {memory: 2Gi}
 
 priorityClassName: system-cluster-critical
