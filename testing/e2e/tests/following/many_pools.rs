@@ -3,22 +3,33 @@
 use super::cluster::World;
 use super::manifest::{LIMITS, Manifest};
 use super::mock::Mock;
-use ostler_model::kube::{ARCH, CAPACITY_TYPE, ZONE};
+use ostler_model::kube::{CAPACITY_TYPE, ZONE};
 use serde_json::{Value, json};
+use std::fmt::Write as _;
 
 const NODE_POOLS: usize = 50;
 const PEAK_MIB_MAX: u64 = 400;
 
-/// A NodePool that allows the categories c, m and r in three zones, as spot and on demand.
+/// A price table of 600 instance types. A followed NodePool allows only the types that have a price.
+fn many_types() -> String {
+    let mut table = String::new();
+    for cpus in 1..=200 {
+        for gib_per_cpu in [2, 4, 8] {
+            let (memory, price) = (cpus * gib_per_cpu, f64::from(cpus * (8 + gib_per_cpu)) / 400.0);
+            let _ = writeln!(table, "type-{cpus}x{gib_per_cpu} {cpus} {memory}Gi {price:.4}");
+        }
+    }
+    table
+}
+
+/// A NodePool that allows all types in three zones, as spot and on demand.
 fn large_node_pool() -> Value {
     let one_of = |key: &str, values: &[&str]| json!({"key": key, "operator": "In", "values": values});
     let mut node_pool = Manifest { is_stopped: true, ..Manifest::default() }.patch();
-    node_pool["spec"]["template"]["spec"]["requirements"] = json!([
-        one_of(ARCH, &["amd64"]),
-        one_of("karpenter.k8s.aws/instance-category", &["c", "m", "r"]),
-        one_of(CAPACITY_TYPE, &["spot", "on-demand"]),
-        one_of(ZONE, &["zone-a", "zone-b", "zone-c"]),
-    ]);
+    node_pool["spec"]["template"]["spec"]["requirements"] =
+        json!(
+            [one_of(CAPACITY_TYPE, &["spot", "on-demand"]), one_of(ZONE, &["zone-a", "zone-b", "zone-c"]),]
+        );
     node_pool
 }
 
@@ -26,6 +37,7 @@ fn large_node_pool() -> Value {
 async fn fifty_large_node_pools_and_an_edit_take_little_memory() {
     let mock = Mock::start().await;
     let mut world = World::new(&mock.kubeconfig(), &mock.kubeconfig()).await;
+    world.write("types.txt", &(world.read("types.txt") + &many_types()));
     for number in 0..NODE_POOLS {
         world.apply(&format!("team-{number}"), large_node_pool()).await;
     }
