@@ -47,16 +47,23 @@ pub(super) async fn serve(account: &Account, service: &str) {
                 processes.insert(name.clone(), start(account, &client, &json!(pod)).await);
             }
             let process = processes.get_mut(&name).expect("it was started");
-            let has_ended = process.child.try_wait().expect("a child").is_some();
-            match (pod.metadata.deletion_timestamp.is_some(), has_ended) {
-                (true, true) => _ = pods.delete(&name, &DeleteParams::default().grace_period(0)).await,
-                (true, false) => process.stop().await,
-                (false, true) => panic!("pod {name} has ended\n{}", account.logs()),
-                (false, false) => process.probe(&pods, &name).await,
+            let exit = process.child.try_wait().expect("a child");
+            match (pod.metadata.deletion_timestamp.is_some(), exit) {
+                (true, Some(_)) => _ = pods.delete(&name, &DeleteParams::default().grace_period(0)).await,
+                (true, None) => process.stop().await,
+                (false, Some(exit)) => {
+                    panic!("pod {name} has ended with {exit}\n{}", last_log_lines(account))
+                }
+                (false, None) => process.probe(&pods, &name).await,
             }
         }
         tokio::time::sleep(Duration::from_millis(300)).await;
     }
+}
+
+/// The end of what the pods have logged, with the newest line first.
+fn last_log_lines(account: &Account) -> String {
+    Vec::from_iter(account.ostler_log().lines().rev().take(15)).join("\n")
 }
 
 async fn report_nodes(client: &Client) {

@@ -94,7 +94,10 @@ impl Pki {
             "current-context": "lab",
         });
         let path = self.dir.join(format!("{name}.kubeconfig"));
-        fs::write(&path, config.to_string()).expect("a kubeconfig can be written");
+        // Replace the file in one step, because a process with the same account may be reading it.
+        let draft = tempfile::NamedTempFile::new_in(&self.dir).expect("a temporary file");
+        fs::write(&draft, config.to_string()).expect("a kubeconfig can be written");
+        draft.persist(&path).expect("a kubeconfig can be replaced");
         path
     }
 
