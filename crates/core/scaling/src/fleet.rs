@@ -54,4 +54,9 @@ impl Stage {
     pub const fn is_draining(self) -> bool {
         matches!(self, Self::DrainRequested | Self::Draining)
     }
+
+    /// Whether the machine is draining or being terminated.
+    pub const fn is_leaving(self) -> bool {
+        matches!(self, Self::DrainRequested | Self::Draining | Self::Terminating)
+    }
 }

@@ -61,11 +61,9 @@ impl<'c> RecentMoves<'c> {
                 recent.nodes_with_pods_in_backoff.insert(node);
             }
 
-            // A move counts only if the load is exactly what it was then, and no drain distorts that number. `None` is
-            // less than any time, so a single pod without such a move makes the node's entry `None`.
-            let moved_at = last_move
-                .filter(|last| counts.is_stable && last.load == Some(counts.load))
-                .map(|last| last.at);
+            // A move counts only if the load is exactly what it was then. `None` is less than any time, so a single pod
+            // without such a move makes the node's entry `None`.
+            let moved_at = last_move.filter(|last| last.load == Some(counts.load)).map(|last| last.at);
             let earliest = recent.moved_at.entry(node).or_insert(moved_at);
             *earliest = moved_at.min(*earliest);
         }
@@ -107,7 +105,7 @@ pub(super) fn update_moves(
 
     detect_bounced_pods(draft, input, decision, &counts);
     for replacement in &decision.replacements {
-        detect_undone_moves(draft, input, replacement);
+        detect_undone_moves(draft, input, &counts, replacement);
     }
 
     record_moves(draft, input, &counts, drained_for_cost);
@@ -180,16 +178,22 @@ fn record_bounce_if_recreated(draft: &mut Draft<'_>, pod: &Pod, counts: &PodCoun
 /// - The pods have moved to a node at the present load, and now get another machine of the same offering.
 ///
 /// The forced replacement of a broken, expired or outdated node does not count.
-fn detect_undone_moves(draft: &mut Draft<'_>, input: &ScalingInput<'_>, replacement: &Change) {
+fn detect_undone_moves(
+    draft: &mut Draft<'_>,
+    input: &ScalingInput<'_>,
+    counts: &PodCounts<'_>,
+    replacement: &Change,
+) {
     let old_machines = replacement.remove.iter().map(|&machine| &input.machines[machine]);
     let new_price: Price =
         replacement.add.iter().map(|&(offering, count)| input.offerings[offering].price.times(count)).sum();
     let is_forced = old_machines.clone().any(|machine| machine.must_be_replaced());
-    let repeats_last_move = old_machines.clone().any(|machine| {
-        machine.apps_moved_at.is_some()
-            && !machine.is_being_replaced()
-            && replacement.add.iter().any(|&(offering, _)| machine.offering == Some(offering))
-    });
+    let repeats_last_move = counts.is_stable
+        && old_machines.clone().any(|machine| {
+            machine.apps_moved_at.is_some()
+                && !machine.is_being_replaced()
+                && replacement.add.iter().any(|&(offering, _)| machine.offering == Some(offering))
+        });
     let costs_more = new_price > old_machines.map(|machine| machine.price).sum();
     if is_forced || !(costs_more || repeats_last_move) {
         return;
@@ -318,7 +322,7 @@ impl<'c> PodCounts<'c> {
         cluster: &'c Cluster,
         mut stages: impl Iterator<Item = Stage>,
     ) -> Self {
-        let is_stable = !stages.any(|stage| stage.is_draining() || stage == Stage::Terminating);
+        let is_stable = !stages.any(Stage::is_leaving);
         let mut counts = Self { replicas: BTreeMap::new(), load: 0, is_stable };
 
         for (controller, pod) in pods_with_controller(cluster) {

@@ -144,6 +144,8 @@ pub(super) struct Candidates<'a> {
     markets: SpotMarkets,
     /// A reason that delays all replacements, and all removals that are not forced.
     pub(super) global_delay: Option<KeepReason>,
+    /// Whether any machine is draining or being terminated.
+    pub(super) has_leaving_machines: bool,
     /// The groups of pools that can affect each other, with the launches and drains in progress in each.
     pub(super) groups: PoolGroups,
     /// Tells which nodes to taint during the move of a pod that other pods must share a host with.
@@ -170,7 +172,7 @@ impl<'a> Candidates<'a> {
         decision: &Decision,
     ) -> Self {
         let pod_costs = PodCosts::new(sim, templates);
-        let groups = PoolGroups::new(sim, templates, decision);
+        let mut groups = PoolGroups::new(sim, templates, decision);
         let overspend = target_price::update_overspend(sim, templates, &pod_costs, &groups);
         let rules = RuleContext::new(sim, keep::machines_awaiting_pods(sim, &decision.placed));
         let mut blocking_pending_pods = keep::blocking_pending_pods(sim, &decision.placed);
@@ -192,6 +194,9 @@ impl<'a> Candidates<'a> {
                 None
             };
 
+            if overspend[machine].is_some() {
+                groups.record_overspend(sim, machine);
+            }
             machines.push(Candidate {
                 verdict: keep_reason.map_or(Verdict::Undecided, Verdict::KeptByRule),
                 forced_removal: sim.machine(machine).forced_replacement,
@@ -220,6 +225,7 @@ impl<'a> Candidates<'a> {
         Self {
             machines,
             global_delay: keep::global_delay(sim.input),
+            has_leaving_machines: sim.input.machines.iter().any(|machine| machine.stage.is_leaving()),
             steering: Rc::new(AffinitySteering::new(sim)),
             groups,
             budgets: DrainBudgets::new(sim, rules.pdbs),

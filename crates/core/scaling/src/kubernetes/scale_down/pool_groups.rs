@@ -6,7 +6,7 @@
 //! a union-find over offerings and pod specs.
 
 use crate::fleet::{MachineIx, Stage};
-use crate::kubernetes::scale_down::keep;
+use crate::kubernetes::scale_down::{keep, waiting};
 use crate::kubernetes::scale_up::template_nodes::TemplateNodes;
 use crate::kubernetes::simulation::Simulation;
 use crate::kubernetes::types::{Decision, PlannedNode};
@@ -32,6 +32,9 @@ pub(super) struct PoolGroup {
     /// Whether the provider does not list a replacement machine yet. The next replacement waits until it does, however
     /// often Ostler plans.
     pub(super) awaits_replacement_launch: bool,
+    /// When the first of the machines that [overspend](crate::kubernetes::overspend) will have been unneeded for the
+    /// `unneeded` time. `None` if no machine overspends.
+    pub(super) first_wait_end_with_overspend: Option<Timestamp>,
     /// When the youngest movable pod was created, not counting pods that run to completion.
     newest_pod_at: Timestamp,
 }
@@ -73,6 +76,14 @@ impl PoolGroups {
         groups
     }
 
+    /// Notes that a machine overspends, and when its unneeded time ends.
+    pub(super) fn record_overspend(&mut self, sim: &Simulation<'_>, machine: MachineIx) {
+        let end = waiting::end_of_unneeded_time(sim, machine);
+        let id = self.group_id(sim, machine);
+        let first_end = self.groups[id].first_wait_end_with_overspend.get_or_insert(end);
+        *first_end = end.min(*first_end);
+    }
+
     /// The id of the machine's group.
     pub(super) fn group_id(&self, sim: &Simulation<'_>, machine: MachineIx) -> usize {
         let element = match sim.machine(machine).offering {
@@ -94,11 +105,6 @@ impl PoolGroups {
     /// Whether a replica was created in the machine's group within the machine's `unneeded` time.
     pub(super) fn has_new_pods(&self, sim: &Simulation<'_>, machine: MachineIx) -> bool {
         self.time_without_new_pods(sim, machine) < lull_length(sim, machine)
-    }
-
-    /// When [`Self::has_new_pods`] becomes false for the machine, if no further replica is created.
-    pub(super) fn steady_from(&self, sim: &Simulation<'_>, machine: MachineIx) -> Timestamp {
-        self.group_of(sim, machine).newest_pod_at + lull_length(sim, machine)
     }
 
     /// Whether no replica was created in the machine's group for both `cost.lifetime` (the time for which a node is

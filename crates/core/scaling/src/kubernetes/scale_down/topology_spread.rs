@@ -48,8 +48,9 @@ impl ProtectedSpreads {
 
 /// The stopping pods whose successors have yet to be created and must spread over zones, by their replica counters.
 ///
-/// Stopping pods count in no domain. So while a replica of a StatefulSet stops, a simulated drain finds room for another
-/// replica in its zone, where only one of their successors will be allowed. The drain must wait until they exist.
+/// Stopping pods count in no domain. So while a replica of a StatefulSet stops, a simulated drain finds room for
+/// another replica in its zone, where only one of their successors will be allowed. The drain must wait until they
+/// exist.
 pub(super) struct StoppingReplicas(BTreeMap<u32, BoundPod>);
 
 impl StoppingReplicas {

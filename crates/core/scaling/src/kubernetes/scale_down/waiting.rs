@@ -44,23 +44,38 @@ pub(super) fn removal_wait(
     let is_empty = sim.workload_pods(machine).next().is_none();
     let unneeded_time = input.unneeded_time(machine, is_empty);
     let mut until = since + unneeded_time.max(extended_wait(sim, candidates, machine, per_hour));
+    // Users cannot count on the extension. It ends with a lull, or when a search finds a change that saves more.
+    let mut earliest_end = since + unneeded_time;
 
     // The wait shows that the load stays low. `apps_moved_at` is set if drains have just moved pods of all apps (such
     // as Deployments) on this machine, and the load has not changed since. Those drains have already waited, so this
-    // machine does not wait again.
+    // machine does not wait again. A drain distorts the load, so that is certain only once no machine is leaving.
     if let Some(moved_at) = machine_info.apps_moved_at
         && !is_empty
         && input.tuning.waits_once_at_a_steady_load
         && input.now < moved_at + unneeded_time
     {
-        until = until.min(moved_at);
+        earliest_end = earliest_end.min(moved_at);
+        if !candidates.has_leaving_machines {
+            until = until.min(moved_at);
+        }
     }
-    let ends_at = until.max(earliest_removal(sim, machine));
 
-    // The extended wait applies only while replicas are being created, so it is over once a lull is long enough.
-    let end_in_a_lull = (since + unneeded_time).max(candidates.groups.steady_from(sim, machine));
-    let earliest_end = until.min(end_in_a_lull).max(earliest_removal(sim, machine));
-    RemovalWait { unneeded_since: since, ends_at, earliest_end, hourly_saving: per_hour }
+    // Machines that are replaced together for their overspend share the first of their waits. Any search may choose
+    // such a set anew, once the accounts are as old as the `unneeded` time.
+    if let Some(overspend) = candidates.machines[machine].overspend
+        && let Some(first_end) = candidates.groups.group_of(sim, machine).first_wait_end_with_overspend
+    {
+        earliest_end = earliest_end.min(first_end.max(overspend.since + unneeded_time));
+    }
+
+    let lower_bound = earliest_removal(sim, machine);
+    RemovalWait {
+        unneeded_since: since,
+        ends_at: until.max(lower_bound),
+        earliest_end: earliest_end.max(lower_bound),
+        hourly_saving: per_hour,
+    }
 }
 
 /// When the machine will have been unneeded for its pool's `consolidate_after`. As in Karpenter, that time begins again

@@ -43,9 +43,6 @@ impl ReplacementSearch<'_, '_> {
         let overspent = shares.iter().filter(|(_, share)| share.has_overspent);
         let shared_end =
             overspent.map(|&(machine, _)| waiting::end_of_unneeded_time(self.sim, machine)).min();
-        // Any of the machines may still come to overspend, so the earliest removal that users see allows for that.
-        let earliest_shared_end =
-            shares.iter().map(|&(machine, _)| waiting::end_of_unneeded_time(self.sim, machine)).min();
 
         let mut ready = Vec::new();
         for &(machine, share) in shares {
@@ -56,10 +53,6 @@ impl ReplacementSearch<'_, '_> {
             {
                 removal_wait.ends_at =
                     removal_wait.ends_at.min(end).max(waiting::earliest_removal(self.sim, machine));
-            }
-            if let Some(end) = earliest_shared_end {
-                removal_wait.earliest_end =
-                    removal_wait.earliest_end.min(end).max(waiting::earliest_removal(self.sim, machine));
             }
 
             let reason = if self.sim.input.now < removal_wait.ends_at {
