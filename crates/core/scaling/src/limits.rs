@@ -7,10 +7,14 @@
 //! An *offering* is one kind of machine that a pool can launch, such as an instance type in a zone. *Room* is the
 //! number of machines that a limit still allows.
 
+mod weighted;
+
+pub use weighted::WeightedLimit;
+
 use crate::decision::Unfit;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::{LimitKind, OfferingIx, PoolIx, Pools, RemovalCause};
+use weighted::WeightedLimits;
 
 /// The limits on launches, and the machines that count toward each of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,20 +24,7 @@ pub struct LaunchLimits {
     pools: Vec<Option<Counter>>,
     /// The maximum of the whole cluster.
     total: Counter,
-    weighted_limits: Vec<WeightedLimit>,
-}
-
-/// A limit on a sum, such as CPUs or the hourly price, to which each offering's machines add a different amount.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WeightedLimit {
-    /// The entry of the configured `limits` that this stands for.
-    pub limit: LimitKind,
-    /// The amount that the counted machines leave. It is negative if they exceed the limit.
-    pub remaining: i128,
-    /// The offering with which `per_machine` begins. A pool's limit thus takes no memory for the other pools.
-    pub first_offering: OfferingIx,
-    /// The amount that one machine uses, for each offering from `first_offering` on. All other offerings use none.
-    pub per_machine: Arc<[i128]>,
+    weighted_limits: WeightedLimits,
 }
 
 /// The limits that are specific to one offering.
@@ -65,7 +56,7 @@ impl LaunchLimits {
                 .collect(),
             pools: Vec::new(),
             total: Counter::new(total.unwrap_or(u64::MAX)),
-            weighted_limits: Vec::new(),
+            weighted_limits: WeightedLimits::default(),
         }
     }
 
@@ -89,7 +80,7 @@ impl LaunchLimits {
     /// Sets the weighted limits. They must already account for the machines that have been reserved so far.
     #[must_use]
     pub fn with_weighted_limits(self, weighted_limits: &[WeightedLimit]) -> Self {
-        Self { weighted_limits: weighted_limits.to_vec(), ..self }
+        Self { weighted_limits: WeightedLimits::new(weighted_limits.to_vec()), ..self }
     }
 
     /// Counts machines toward the limits, even if that exceeds one. Machines without an offering count only toward the
@@ -132,9 +123,7 @@ impl LaunchLimits {
         {
             counter.adjust(machines);
         }
-        for limit in &mut self.weighted_limits {
-            limit.reserve(offering, machines);
-        }
+        self.weighted_limits.reserve(offering, machines);
     }
 
     /// Lowers the offering's maximum so that it allows at most `more` further machines. Returns the previous maximum,
@@ -182,14 +171,17 @@ impl LaunchLimits {
             offerings: offerings.iter().map(|&offering| self.offerings[offering]).collect(),
             pools: self.pools.clone(),
             total: self.total,
-            weighted_limits: self.weighted_limits.iter().map(select).collect(),
+            weighted_limits: WeightedLimits::new(self.weighted_limits.all().iter().map(select).collect()),
         }
     }
 
     /// How many more machines of the offering all limits together allow.
     pub fn remaining(&self, offering: OfferingIx) -> u64 {
         let by_maximums = self.remaining_in_offering(offering).min(self.remaining_in_pool(offering));
-        self.weighted_limits.iter().map(|limit| limit.machines_allowed(offering)).fold(by_maximums, u64::min)
+        self.weighted_limits
+            .of(offering)
+            .map(|limit| limit.machines_allowed(offering))
+            .fold(by_maximums, u64::min)
     }
 
     /// How many more machines the offering's own maximum allows.
@@ -230,7 +222,7 @@ impl LaunchLimits {
         // At best, a weighted limit is spent entirely on the offering with the most capacity for its weight. For
         // example, 10 remaining CPUs add at most 80 GiB if the best offering has 16 GiB for 2 CPUs. An offering that
         // uses none of the limit is unbounded.
-        for limit in &self.weighted_limits {
+        for limit in self.weighted_limits.all() {
             let if_spent_on = |(offering, capacity): (OfferingIx, i128)| {
                 let product = capacity.checked_mul(limit.remaining);
                 product.and_then(|product| product.checked_div(limit.weight(offering))).unwrap_or(i128::MAX)
@@ -271,7 +263,7 @@ impl LaunchLimits {
 
     fn reached_weighted_limits(&self, offering: OfferingIx) -> impl Iterator<Item = LimitKind> {
         self.weighted_limits
-            .iter()
+            .of(offering)
             .filter(move |weighted| weighted.machines_allowed(offering) == 0)
             .map(|weighted| weighted.limit.clone())
     }
@@ -279,12 +271,12 @@ impl LaunchLimits {
     /// Whether the offering's machines count toward a weighted limit that is exceeded. An exceeded weighted limit stops
     /// launches, but removes no machine.
     pub fn exceeds_weighted_limit(&self, offering: OfferingIx) -> bool {
-        self.weighted_limits.iter().any(|limit| limit.remaining < 0 && limit.weight(offering) > 0)
+        self.weighted_limits.of(offering).any(|limit| limit.remaining < 0 && limit.weight(offering) > 0)
     }
 
     /// Whether a machine of `other` uses at most as much of every weighted limit as a machine of `offering`.
     pub(crate) fn weighs_no_more(&self, other: OfferingIx, offering: OfferingIx) -> bool {
-        self.weighted_limits.iter().all(|limit| limit.weight(other) <= limit.weight(offering))
+        self.weighted_limits.of(other).all(|limit| limit.weight(other) <= limit.weight(offering))
     }
 
     /// Whether the limits always allow replacing up to `count` planned machines of `offering` with machines of `other`:
@@ -303,19 +295,21 @@ impl LaunchLimits {
         self.pool_counter(offering).is_some_and(|pool| self.can_replace(offering, other, pool.remaining()))
     }
 
-    /// For the maximum of each offering, each pool and the cluster: the offerings that count toward it, and how many
-    /// more machines it allows.
-    pub(crate) fn maximums<P: FromIterator<OfferingIx>>(&self) -> Vec<(P, u64)> {
+    /// For the maximum of each offering, each pool and the cluster: the offerings that count toward it in ascending
+    /// order, and how many more machines it allows.
+    pub(crate) fn maximums(&self) -> Vec<(Vec<OfferingIx>, u64)> {
         let offerings = OfferingIx::all(self.offerings.len());
         let mut maximums = Vec::with_capacity(self.offerings.len() + self.pools.len() + 1);
+        let mut members_by_pool = alloc::vec![Vec::new(); self.pools.len()];
         for offering in offerings.clone() {
-            maximums.push((P::from_iter([offering]), self.remaining_in_offering(offering)));
+            maximums.push((alloc::vec![offering], self.remaining_in_offering(offering)));
+            if let Some(pool) = self.offerings[offering].pool {
+                members_by_pool[pool].push(offering);
+            }
         }
-        for (pool, counter) in PoolIx::enumerate(&self.pools) {
+        for (members, counter) in members_by_pool.into_iter().zip(&self.pools) {
             if let Some(counter) = counter {
-                let members =
-                    offerings.clone().filter(|&offering| self.offerings[offering].pool == Some(pool));
-                maximums.push((members.collect(), counter.remaining()));
+                maximums.push((members, counter.remaining()));
             }
         }
         maximums.push((offerings.collect(), self.total.remaining()));
@@ -345,37 +339,6 @@ impl LaunchLimits {
     /// By how many machines the cluster exceeds its maximum.
     pub(crate) const fn excess_in_total(&self) -> u64 {
         self.total.excess()
-    }
-}
-
-impl WeightedLimit {
-    /// How many more machines of the offering this limit allows. It is `u64::MAX` if they use none of it.
-    #[inline]
-    pub fn machines_allowed(&self, offering: OfferingIx) -> u64 {
-        match self.weight(offering) {
-            0 => u64::MAX,
-            weight => u64::try_from(self.remaining.max(0) / weight).unwrap_or(u64::MAX),
-        }
-    }
-
-    /// The fraction of the remaining amount that one machine of the offering uses, in millionths.
-    pub(crate) fn fraction_used(&self, offering: OfferingIx) -> i128 {
-        self.weight(offering).saturating_mul(1_000_000) / self.remaining.max(1)
-    }
-
-    /// Counts machines of the offering toward this limit. A negative number releases them.
-    pub(crate) fn reserve(&mut self, offering: OfferingIx, machines: i128) {
-        let weight = self.weight(offering);
-        if weight != 0 {
-            self.remaining = self.remaining.saturating_sub(weight.saturating_mul(machines));
-        }
-    }
-
-    /// The amount that one machine of the offering uses.
-    #[inline]
-    fn weight(&self, offering: OfferingIx) -> i128 {
-        let position = offering.0.checked_sub(self.first_offering.0);
-        position.and_then(|position| self.per_machine.get(position)).copied().unwrap_or(0)
     }
 }
 

@@ -37,7 +37,7 @@ pub(super) fn spread_over_types(packer: &Packer<'_>, limits: &mut LaunchLimits, 
         while remaining > 0 {
             // A type qualifies if it is below its limits, and needs no more of a limit on CPUs, memory or cost than
             // the original type.
-            let mut candidates = packer.types[batch.machine_type].interchangeable.clone();
+            let mut candidates = packer.types[batch.machine_type].interchangeable.to_vec();
             candidates.retain(|&type_ix| {
                 limits.remaining(type_ix) > 0 && limits.weighs_no_more(type_ix, batch.machine_type)
             });

@@ -8,6 +8,7 @@
 //! in tiers of preference, and *activates* the types of one tier at a time.
 
 use super::{MachineType, PackingInput, dual_prices};
+use alloc::rc::Rc;
 use alloc::vec::Vec;
 use ostler_model::OfferingIx;
 
@@ -50,8 +51,9 @@ pub(super) struct PreparedType {
     pub(super) max_value: i64,
     /// Whether machines of this type may be added in the current tier.
     pub(super) is_active: bool,
-    /// The types that can replace this one at the same price, including itself.
-    pub(super) interchangeable: Vec<OfferingIx>,
+    /// The types that can replace this one at the same price, including itself, in ascending order. Shared, because
+    /// each of many equal pools adds its types to the list.
+    pub(super) interchangeable: Rc<[OfferingIx]>,
 }
 
 impl PreparedType {
@@ -98,7 +100,7 @@ impl<'a> Packer<'a> {
                 accepted_groups: accepted_groups.collect(),
                 max_value: 0,
                 is_active: false,
-                interchangeable: alloc::vec![type_ix],
+                interchangeable: Rc::new([type_ix]),
             });
         }
 
@@ -133,7 +135,7 @@ impl<'a> Packer<'a> {
                 // An earlier type may have exactly this capacity, and already list this type as interchangeable. That
                 // is typically the same instance type in another zone. The result would be the same, so copy it.
                 let twin = same_price[..position].iter().rfind(|&&earlier| {
-                    self.types[earlier].interchangeable.contains(&type_ix)
+                    self.types[earlier].interchangeable.binary_search(&type_ix).is_ok()
                         && originals[earlier].capacity == originals[type_ix].capacity
                 });
                 if let Some(&twin) = twin {
@@ -171,7 +173,7 @@ impl<'a> Packer<'a> {
             let prepared = &mut self.types[type_ix];
             prepared.scaled_capacity = scale(&common_capacity, &self.largest_capacity);
             prepared.capacity = common_capacity;
-            prepared.interchangeable = interchangeable;
+            prepared.interchangeable = interchangeable.into();
         }
     }
 
@@ -189,9 +191,10 @@ impl<'a> Packer<'a> {
     fn deactivate_duplicates(&mut self) {
         for type_ix in OfferingIx::all(self.types.len()) {
             let interchangeable = &self.types[type_ix].interchangeable;
-            let is_duplicate = interchangeable.iter().any(|&other| {
-                other < type_ix
-                    && self.types[other].is_active
+            // Search backward, because the types of one pool are next to each other.
+            let earlier = &interchangeable[..interchangeable.partition_point(|&other| other < type_ix)];
+            let is_duplicate = earlier.iter().rev().any(|&other| {
+                self.types[other].is_active
                     && self.input.limits.can_replace_within_pool(type_ix, other)
                     && self.types[other].interchangeable == *interchangeable
             });

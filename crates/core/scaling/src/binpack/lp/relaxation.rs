@@ -10,7 +10,7 @@ use super::WorkBudget;
 use super::knapsack::Knapsack;
 use super::simplex::{Column, Simplex};
 use crate::binpack::packer::Packer;
-use crate::binpack::{Batch, BitSet, Load, dual_prices};
+use crate::binpack::{Batch, Load, dual_prices};
 use crate::limits::LaunchLimits;
 use alloc::collections::BTreeSet;
 use alloc::vec;
@@ -54,8 +54,9 @@ pub(super) struct Relaxation<'a> {
     fee: f64,
     /// The number of requests of each group. These are the first rows of the master problem.
     demand: Vec<u64>,
-    /// Sets of machine types, each with the number of machines that they may have together.
-    maximums: Vec<(BitSet, u64)>,
+    /// Sorted lists of machine types, each with the number of machines that they may have together. Every type has a
+    /// list of its own, so bit sets would take memory in the square of the number of types.
+    maximums: Vec<(Vec<OfferingIx>, u64)>,
     /// The indices of the `maximums` that a solution has exceeded. Only those get a row, after the rows of the groups.
     enforced_maximums: Vec<usize>,
     pub(super) master: Simplex<Pattern>,
@@ -136,7 +137,7 @@ impl<'a> Relaxation<'a> {
             pattern.load.iter().map(|&(group, count)| (group, count as f64)).collect();
         for (position, &index) in self.enforced_maximums.iter().enumerate() {
             let (types, _) = &self.maximums[index];
-            if types.contains(pattern.type_ix) {
+            if types.binary_search(&pattern.type_ix).is_ok() {
                 entries.push((self.demand.len() + position, -1.0));
             }
         }
@@ -251,7 +252,10 @@ impl<'a> Relaxation<'a> {
                     continue;
                 }
                 budget.spend(2 * self.demand.len());
-                let counted = self.master.solution().filter(|(pattern, _)| types.contains(pattern.type_ix));
+                let counted = self
+                    .master
+                    .solution()
+                    .filter(|(pattern, _)| types.binary_search(&pattern.type_ix).is_ok());
                 let machines: f64 = counted.map(|(_, machines)| machines).sum();
                 if machines > *max as f64 + 1e-4 && !self.enforced_maximums.contains(&index) {
                     self.enforced_maximums.push(index);
