@@ -24,6 +24,7 @@ use ostler_console::PlanFormatter;
 use ostler_effective_config::{EffectiveConfig, OfferResults};
 use ostler_engine::Source;
 use ostler_lifecycle::{Instance, State};
+use ostler_model::kube::Cluster;
 use ostler_model::{CloudInstance, Millis, Node, OfferingId, ProviderId, Timestamp, WorkloadId};
 use ostler_planner::{Plan, Reason, Step, Vocabulary};
 use ostler_provider::{Listing, OpenLaunch, Provider, ServedPool};
@@ -31,7 +32,7 @@ use ostler_workload::Workload;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use tokio::sync::Notify;
 
 /// Providers by name.
@@ -96,6 +97,9 @@ struct Inner {
     config: Option<Arc<Configuration>>,
     /// What Ostler has learned while running, such as live prices.
     effective: EffectiveConfig,
+    /// The cluster of each workload from which `effective` has last read what pods select, for the present `config`.
+    /// Polls repeat an unchanged cluster every second, and reading it looks at every pod and node.
+    clusters_read: BTreeMap<WorkloadId, Weak<Cluster>>,
     /// Whether instance records have changed since the providers were last asked for their offers.
     machines_changed: bool,
     providers: Providers,
@@ -241,14 +245,14 @@ impl Connections {
 
     /// Records the labels and devices that the pods of an observed cluster ask for. Returns whether that changes the
     /// workload's offerings.
-    pub(crate) fn update_from_cluster(
-        &self,
-        workload: &WorkloadId,
-        cluster: &ostler_model::kube::Cluster,
-    ) -> bool {
+    pub(crate) fn update_from_cluster(&self, workload: &WorkloadId, cluster: &Arc<Cluster>) -> bool {
         let mut inner = self.inner.lock();
         let Some(config) = inner.config.clone() else { return false };
 
+        let previous = inner.clusters_read.insert(workload.clone(), Arc::downgrade(cluster));
+        if previous.is_some_and(|previous| previous.as_ptr() == Arc::as_ptr(cluster)) {
+            return false;
+        }
         inner.effective.update_selectors(&config, workload, cluster) && inner.rebuild_config()
     }
 
@@ -558,6 +562,7 @@ impl Inner {
         let has_changed = old_workloads.len() != config.workloads.len()
             || old_workloads.iter().zip(&config.workloads).any(|(old, new)| !old.has_same_offerings(new));
         self.config = Some(Arc::new(config));
+        self.clusters_read.clear();
         has_changed
     }
 

@@ -129,7 +129,7 @@ async fn without_a_node_class_the_zones_are_those_of_the_nodes() {
     };
 
     let cluster = Cluster { nodes: vec![node("eu-west-1c"), node("0")], ..Cluster::default() };
-    assert!(connections.update_from_cluster(&"prod".into(), &cluster));
+    assert!(connections.update_from_cluster(&"prod".into(), &cluster.into()));
 
     let setup = connections.setups().remove(0);
     let zones: BTreeSet<_> =
