@@ -47,6 +47,11 @@ macro_rules! ids {
                 Self::new(text)
             }
         }
+        impl From<$name> for Arc<str> {
+            fn from(id: $name) -> Self {
+                id.0.whole
+            }
+        }
         impl From<String> for $name {
             fn from(text: String) -> Self {
                 Self::new(text)

@@ -1,13 +1,10 @@
 //! Node labels, and Ray's label selectors (`in` and `not in`). Kubernetes selectors are in [`crate::kube`].
 
-use crate::shared_map::SharedMap;
+pub use crate::label_map::{LabelInterner, Labels};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 use serde::{Deserialize, Serialize};
-
-/// Label values by key.
-pub type Labels = SharedMap<Arc<str>>;
 
 /// A label selector that matches if all of its terms do. A selector without terms matches every node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-//! A copy-on-write map for labels and resources. Every planning pass clones these maps for every node and modifies
+//! A copy-on-write map for resources. Every planning pass clones these maps for every node and modifies
 //! hardly any, so clones share their entries until one is modified.
 
 use alloc::collections::{BTreeMap, btree_map};

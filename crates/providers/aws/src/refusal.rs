@@ -168,7 +168,7 @@ impl ApiError {
     /// the error is not about a quota and the pool has no zone label.
     fn scope(&self, option: &LaunchOption, spec: &LaunchSpec) -> Option<FailureScope> {
         let pool_labels = |keys: &[&str]| -> Labels {
-            let present = keys.iter().filter_map(|key| spec.labels.get_key_value(*key));
+            let present = keys.iter().filter_map(|key| spec.labels.get_key_value(key));
             present.map(|(key, value)| (key.clone(), value.clone())).collect()
         };
         let instance_type = option.instance_type.as_deref()?;

@@ -114,6 +114,6 @@ fn withhold_labels(offering: &mut Offering, labels: &Labels) {
         // Removing the label is not enough, because the planner would learn it again from the offering's existing
         // nodes.
         offering.labels.remove(key);
-        offering.node.get_or_insert_default().provider_labels.insert(key.clone(), "".into());
+        offering.node_or_default().provider_labels.insert(key.clone(), "".into());
     }
 }

@@ -181,7 +181,7 @@ impl Fleet {
             max: if model.is_some() { 1 } else { NODES_MAX },
             price,
             instance_type: instance_type.to_owned(),
-            node: Some(Box::new(template)),
+            node: Some(template.into()),
             ..Offering::new(id, pool.into())
         });
     }
@@ -190,7 +190,7 @@ impl Fleet {
     fn widen_offering(&mut self, index: usize, node: &KubeNode, model: Option<&Offering>) {
         let offering = &mut self.offerings[index];
         if offering.labels.iter().any(|(key, value)| node.labels.get(key) != Some(value)) {
-            offering.labels.retain(|key, value| node.labels.get(key) == Some(&*value));
+            offering.labels.retain(|key, value| node.labels.get(key) == Some(value));
         }
         if model.is_some() {
             offering.max += 1;
@@ -209,7 +209,7 @@ fn group_name(node: &KubeNode) -> &str {
 
 /// Why no autoscaler would move the node's pods. `None` if the node takes part in the comparison.
 fn reason_to_leave_out(node: &KubeNode) -> Option<&'static str> {
-    if CONTROL_PLANE_LABELS.iter().any(|key| node.labels.contains_key(*key)) {
+    if CONTROL_PLANE_LABELS.iter().any(|key| node.labels.contains_key(key)) {
         Some("of the control plane")
     } else if VIRTUAL_NODE_LABELS.iter().any(|(key, value)| label(node, key) == *value) {
         Some("without a machine")

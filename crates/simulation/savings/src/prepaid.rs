@@ -37,7 +37,7 @@ impl Fleet {
             let offering = &mut self.offerings[index];
             offering.max = size;
             offering.min = offering.min.min(size);
-            offering.node.get_or_insert_default().terms.prepaid = true;
+            offering.node_or_default().terms.prepaid = true;
         }
     }
 }

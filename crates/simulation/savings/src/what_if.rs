@@ -295,7 +295,7 @@ impl WhatIfCluster {
             node.allocatable.overwrite(&learned.allocatable);
             // Copy the further labels of those nodes, except for labels whose value is the name of a node.
             let shared = learned.labels.iter().filter(|(key, value)| {
-                !offering.labels.contains_key(*key)
+                !offering.labels.contains_key(key)
                     && self.cluster.nodes.iter().all(|node| node.id.as_str() != &***value)
             });
             node.labels.extend(shared.map(|(key, value)| (key.clone(), value.clone())));

@@ -243,7 +243,8 @@ pub(crate) mod tests {
     #[test]
     fn a_large_recording_is_whole_only_if_there_is_no_good_base() {
         let dir = tempfile::tempdir().expect("a directory");
-        let (dir, recorder) = (dir.path(), &mut PassRecorder::default());
+        let dir = dir.path();
+        let recorder = &mut PassRecorder::default();
         let first = Some("w-0000000000001.json".to_owned());
 
         assert_eq!(write(recorder, dir, 1, 1, true), first);

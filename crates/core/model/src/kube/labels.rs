@@ -34,11 +34,8 @@ pub fn label_value(text: &str) -> String {
 /// runs Linux on the architecture of its instance type, or on amd64 if that is unknown.
 pub fn node_labels(offering: &Offering) -> Labels {
     let mut labels = offering.labels.clone();
-    // `Labels` is copy-on-write, so write only the labels that are missing.
-    for (key, value) in offering.node.iter().flat_map(|node| &node.provider_labels) {
-        if !labels.contains_key(key) {
-            labels.insert(key.clone(), value.clone());
-        }
+    if let Some(node) = &offering.node {
+        labels.add_missing(&node.provider_labels);
     }
 
     let instance_type = match offering.instance_type.as_str() {
@@ -57,7 +54,9 @@ fn get_or_insert(labels: &mut Labels, key: &str, default: &str) -> Arc<str> {
     if let Some(value) = labels.get(key) {
         return value.clone();
     }
-    labels.entry(key.into()).or_insert(default.into()).clone()
+    let value: Arc<str> = default.into();
+    labels.insert(key.into(), value.clone());
+    value
 }
 
 /// Derives the architecture from the name of an instance type of AWS or Azure, or of an Arm series of Google Cloud.

@@ -33,7 +33,7 @@ impl ZoneLabels {
             let value = if is_zone_label(key) { zone.clone() } else { region(zone)?.into() };
             Some((key.clone(), value))
         };
-        self.0.iter().filter(|key| !labels.contains_key(*key)).filter_map(with_value).collect()
+        self.0.iter().filter(|key| !labels.contains_key(key)).filter_map(with_value).collect()
     }
 }
 

@@ -13,7 +13,6 @@ use crate::price::Price;
 use crate::quantity::{Quantity, Resources};
 use crate::time::Millis;
 use crate::totals::MACHINES;
-use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -80,7 +79,7 @@ impl From<Offering> for StoredOffering {
         let pool = Arc::unwrap_or_clone(offering.pool);
         let is_plain = pool.is_plain();
         let is_kubernetes = offering.node.is_some();
-        let template = *offering.node.unwrap_or_default();
+        let template = Arc::unwrap_or_clone(offering.node.unwrap_or_default());
 
         let mut node = StoredNode {
             taints: template.taints,
@@ -171,7 +170,7 @@ impl From<StoredOffering> for Offering {
             instance_type: stored.instance_type,
             capacity_type: node.capacity_type,
             is_sold_out: node.is_sold_out,
-            node: if is_kubernetes { Some(Box::new(template)) } else { None },
+            node: if is_kubernetes { Some(template.into()) } else { None },
         }
     }
 }

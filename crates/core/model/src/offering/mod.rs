@@ -9,7 +9,6 @@ use crate::label::Labels;
 use crate::pool::{Pool, PoolKind};
 use crate::price::Price;
 use crate::quantity::{Quantity, Resources};
-use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 use serde::{Deserialize, Serialize};
@@ -45,8 +44,9 @@ pub struct Offering {
     pub capacity_type: Option<Arc<str>>,
     /// Whether the provider reports no capacity for this offering at present. Sold-out offerings are tried last.
     pub is_sold_out: bool,
-    /// The taints and volume limits of the offering's Kubernetes nodes. `None` for Ray and Polars.
-    pub node: Option<Box<NodeTemplate>>,
+    /// The taints and volume limits of the offering's Kubernetes nodes. `None` for Ray and Polars. Shared, because
+    /// each plan gets a copy of every offering.
+    pub node: Option<Arc<NodeTemplate>>,
 }
 
 impl Offering {
@@ -78,6 +78,16 @@ impl Offering {
     /// other offerings.
     pub fn pool_mut(&mut self) -> &mut Pool {
         Arc::make_mut(&mut self.pool)
+    }
+
+    /// Gives mutable access to this offering's copy of the node template, if it has one.
+    pub fn node_mut(&mut self) -> Option<&mut NodeTemplate> {
+        self.node.as_mut().map(Arc::make_mut)
+    }
+
+    /// Like [`Self::node_mut`], but first adds an empty template if there is none.
+    pub fn node_or_default(&mut self) -> &mut NodeTemplate {
+        Arc::make_mut(self.node.get_or_insert_default())
     }
 
     /// Sets the offering's id. A plain pool has the same name as its offering, so it is renamed too.

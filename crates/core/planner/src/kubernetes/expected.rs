@@ -210,16 +210,17 @@ impl ExpectedNode {
     ) -> KubeNode {
         let labels = self.template_labels(offering, zone_labels);
         let declared = offering.node.as_deref().cloned().unwrap_or_default();
-        let extra_taints = self.undeclared_taints.iter().filter(|taint| !declared.taints.contains(taint));
+        let mut extra_taints = self.undeclared_taints;
+        extra_taints.retain(|taint| !declared.taints.contains(taint));
 
         // A declared resource stays even if no node has shown it, since a device plugin may register late.
         let mut allocatable = offering.resources.clone();
         allocatable.overwrite(&self.allocatable);
 
         let mut node = KubeNode {
-            id: NodeId::new(offering.id.as_str()),
+            id: NodeId::new(offering.id.clone()),
             labels,
-            taints: declared.taints.iter().chain(extra_taints).cloned().collect(),
+            taints: [declared.taints, extra_taints].concat(),
             unschedulable: false,
             allocatable,
             attach_limits: declared.attach_limits.into_iter().chain(self.attach_limits).collect(),
@@ -246,9 +247,9 @@ impl ExpectedNode {
 
         if let Some(observed) = &self.observed_labels {
             // Add the provider's labels too: the observed nodes may be older than a label that new ones get.
-            let provider_labels = offering.node.iter().flat_map(|node| &node.provider_labels);
-            for (key, value) in observed.iter().chain(provider_labels) {
-                labels.entry(key.clone()).or_insert_with(|| value.clone());
+            labels.add_missing(observed);
+            if let Some(node) = &offering.node {
+                labels.add_missing(&node.provider_labels);
             }
         }
 

@@ -57,7 +57,7 @@ impl<'a> PreparedInput<'a> {
             policy,
             tuning,
             cooldown_until: last_node_created_at(cluster, &machines).map(|at| at + policy.delay_after_add),
-            offerings,
+            offerings: offerings.into(),
             machines,
             max_machines: snapshot.policy.max_workers.map(u64::from),
             // What remains of the limits that offerings share, such as total CPUs or cost, counting all machines.

@@ -308,7 +308,7 @@ fn warn_of_differences(draft: &mut Draft<'_>) {
     let mut by_pool: BTreeMap<&PoolName, PoolDifferences<'_>> = BTreeMap::new();
     for offering in &snapshot.offerings {
         let Some(learned) = draft.memory.kube.learned.get(&offering.id) else { continue };
-        let missing_declared = learned.missing_labels.iter().filter(|key| offering.labels.contains_key(*key));
+        let missing_declared = learned.missing_labels.iter().filter(|key| offering.labels.contains_key(key));
         let labels: Vec<String> = missing_declared.map(ToString::to_string).collect();
         if learned.taints.is_empty() && labels.is_empty() {
             continue;

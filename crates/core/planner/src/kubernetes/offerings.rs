@@ -31,7 +31,8 @@ pub(super) fn offering_options(
     // The ranking prices are the offerings' prices, adjusted to prefer newer generations of an instance type.
     let with_prices =
         draft.snapshot.offerings.iter().zip(generations::ranking_prices(&draft.snapshot.offerings));
-    let mut options = Vec::new();
+    let former_offerings = draft.former_offerings();
+    let mut options = Vec::with_capacity(draft.snapshot.offerings.len() + former_offerings.len());
     for (index, (offering, price)) in OfferingIx::enumerate(with_prices) {
         options.push(OfferingOption {
             id: offering.id.clone(),
@@ -50,7 +51,7 @@ pub(super) fn offering_options(
         });
     }
 
-    for former in draft.former_offerings() {
+    for former in former_offerings {
         // The size in `former` may be an estimate. That is good enough for the limits, but not for placing pods.
         let id = former.offering.id;
         let unknown = Offering::new(id.clone(), Pool::from_name(id.presumed_pool()).into());

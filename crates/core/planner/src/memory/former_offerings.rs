@@ -56,12 +56,14 @@ pub(crate) fn former_offerings<'i>(
     state: Option<&WorkloadState>,
     instances: impl Iterator<Item = &'i Instance>,
 ) -> Vec<FormerOffering> {
-    let configured_ids: BTreeSet<&OfferingId> = configured.iter().map(|offering| &offering.id).collect();
     let mut instances_by_offering: BTreeMap<&OfferingId, Vec<&Instance>> = BTreeMap::new();
     for instance in instances {
-        if !instance.state().name().is_final() && !configured_ids.contains(instance.offering()) {
+        if !instance.state().name().is_final() {
             instances_by_offering.entry(instance.offering()).or_default().push(instance);
         }
+    }
+    for offering in configured {
+        instances_by_offering.remove(&offering.id);
     }
 
     let mut former = Vec::new();

@@ -26,8 +26,8 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use needs::Needs;
-use ostler_model::kube::{Expander, node_labels};
-use ostler_model::{Labels, Offering, OfferingIx, PoolKind, PoolName, Quantity, Resources};
+use ostler_model::kube::{Expander, NodeTemplate, node_labels};
+use ostler_model::{LabelInterner, Labels, Offering, OfferingIx, PoolKind, PoolName, Quantity, Resources};
 
 /// Up to this many offerings are not narrowed, because that would save no time.
 pub const NARROWING_THRESHOLD: usize = 100;
@@ -158,45 +158,56 @@ impl Shortlist {
 fn narrow_catalogue(all: &[Offering], needs: &Needs, snapshot: &Snapshot) -> Vec<Offering> {
     let mut offerings = narrow(all, Offering::is_from_catalogue, needs);
     if snapshot.policy.kubernetes().is_some() {
-        // Compute the full node labels once here instead of in every plan. Offerings that are in use are skipped,
-        // because the planner must tell their declared labels from the assumed ones.
-        for offering in &mut offerings {
-            if offering.is_from_catalogue() && !needs.is_in_use(offering) {
-                offering.labels = node_labels(offering);
-                // The provider's labels are now among the others, and a second copy would nearly double the memory.
-                if let Some(node) = &mut offering.node {
-                    node.provider_labels = Labels::new();
-                }
-            }
+        // The planner must tell the declared labels of an offering in use from the assumed ones.
+        let unused = offerings
+            .iter_mut()
+            .filter(|offering| offering.is_from_catalogue() && !needs.is_in_use(offering));
+        complete_labels(unused);
+    }
+    offerings.shrink_to_fit();
+    offerings
+}
+
+/// Gives each offering the full labels of its nodes, so that no plan has to compute them. The offerings then share
+/// their equal labels and node templates, which are otherwise most of the memory that a pool takes.
+fn complete_labels<'a>(offerings: impl Iterator<Item = &'a mut Offering>) {
+    let mut interner = LabelInterner::default();
+    let mut templates: Vec<Arc<NodeTemplate>> = Vec::new();
+    for offering in offerings {
+        offering.labels = interner.intern(&node_labels(offering));
+
+        let Some(node) = &mut offering.node else { continue };
+        Arc::make_mut(node).provider_labels = Labels::new();
+        match templates.iter().rfind(|known| *known == node) {
+            Some(known) => *node = known.clone(),
+            None => templates.push(node.clone()),
         }
     }
-    offerings
 }
 
 impl Snapshot {
     /// The snapshot with its catalogue offerings narrowed, as the engine would have passed it to the planner.
     pub fn shortlisted(&self) -> Cow<'_, Self> {
-        self.without_dominated_offerings(Offering::is_from_catalogue)
-    }
-
-    /// The snapshot without the dominated offerings among those for which `is_droppable` is true.
-    fn without_dominated_offerings(&self, is_droppable: fn(&Offering) -> bool) -> Cow<'_, Self> {
-        if !is_worth_narrowing(&self.offerings, is_droppable) {
+        if !is_worth_narrowing(&self.offerings, Offering::is_from_catalogue) {
             return Cow::Borrowed(self);
         }
-        // The fields are cloned one by one, so that the full list of offerings is not.
-        Cow::Owned(Self {
+        Cow::Owned(self.with_offerings(narrow_catalogue(&self.offerings, &Needs::new(self), self)))
+    }
+
+    /// A copy with other offerings. The fields are cloned one by one, so that the full list of offerings is not.
+    fn with_offerings(&self, offerings: Vec<Offering>) -> Self {
+        Self {
             now: self.now,
             workload: self.workload.clone(),
             policy: self.policy.clone(),
-            offerings: narrow(&self.offerings, is_droppable, &Needs::new(self)),
+            offerings,
             state: self.state.clone(),
             listings: self.listings.clone(),
             reports: self.reports.clone(),
             instances: self.instances.clone(),
             memory: self.memory.clone(),
             last_search: self.last_search.clone(),
-        })
+        }
     }
 }
 
@@ -204,10 +215,13 @@ impl Snapshot {
 /// Kubernetes with the cost or priority expander, because other expanders may prefer a more expensive offering.
 pub(crate) fn narrow_listed_offerings(snapshot: &Snapshot) -> Cow<'_, Snapshot> {
     let expander = snapshot.kubernetes().map(|(policy, _)| policy.expander);
-    if !matches!(expander, Some(Expander::Cost | Expander::Priority)) {
+    let is_listed = |offering: &Offering| offering.pool.kind == PoolKind::Listed;
+    if !matches!(expander, Some(Expander::Cost | Expander::Priority))
+        || !is_worth_narrowing(&snapshot.offerings, is_listed)
+    {
         return Cow::Borrowed(snapshot);
     }
-    snapshot.without_dominated_offerings(|offering| offering.pool.kind == PoolKind::Listed)
+    Cow::Owned(snapshot.with_offerings(narrow(&snapshot.offerings, is_listed, &Needs::new(snapshot))))
 }
 
 /// Adds an empty row to the report for each offering that was left off the shortlist, in the order of `all`.

@@ -72,7 +72,7 @@ fn a_driver_gets_time_to_label_a_node_and_a_pool_without_it_buys_no_more() {
 fn a_pod_that_avoids_a_label_of_the_provider_gets_no_node() {
     let plan = changed(ZONES, |snapshot| {
         let provider_labels = [(NODE_POOL.into(), "".into())].into();
-        let node = Box::new(NodeTemplate { provider_labels, ..NodeTemplate::default() });
+        let node = std::sync::Arc::new(NodeTemplate { provider_labels, ..NodeTemplate::default() });
         snapshot.offerings.iter_mut().for_each(|offering| offering.node = Some(node.clone()));
         cluster(snapshot).specs[0].node_affinity = nodes_with(NODE_POOL, NodeOperator::DoesNotExist, &[]);
     });
@@ -86,7 +86,7 @@ fn older_nodes_do_not_hide_that_the_provider_leaves_a_label_empty() {
     let launches = |selects: bool| {
         let plan = changed(world, |snapshot| {
             for offering in &mut snapshot.offerings {
-                offering.node.get_or_insert_default().provider_labels.insert(NODE_POOL.into(), "".into());
+                offering.node_or_default().provider_labels.insert(NODE_POOL.into(), "".into());
             }
             cluster(snapshot).nodes[0].labels.insert(NODE_POOL.into(), "default".into());
             if selects {
@@ -260,7 +260,7 @@ fn a_move_waits_longer_only_where_deletion_costs_can_empty_the_node() {
             .map(|at| at.since(plan.report.at))
     };
 
-    // The longer wait ends once no replica has been created for 15 minutes, so the earliest removal is the same.
+    // The longer wait may end at any time after the usual one, so the earliest removal is the same.
     assert_eq!(wait(true, false), [Millis::secs(1800), Millis::secs(900)]);
     assert_eq!([wait(false, false), wait(true, true)], [[Millis::secs(900); 2]; 2]);
 }

@@ -100,7 +100,7 @@ fn count_launches(sim: &Simulation<'_>) -> Vec<Launch> {
 /// Scale-down removes an outdated machine even if its offering is at its minimum, so a new one is launched at once.
 fn restore_minimums(sim: &mut Simulation<'_>, decision: &mut Decision) {
     let input = sim.input;
-    for (offering, offering_info) in OfferingIx::enumerate(&input.offerings) {
+    for (offering, offering_info) in OfferingIx::enumerate(input.offerings.iter()) {
         if offering_info.unavailable {
             continue;
         }

@@ -28,7 +28,7 @@ fn exceeded_shares(sim: &Simulation<'_>, counts: &[u64]) -> Vec<ExceededShare> {
     let mut exceeded = Vec::new();
     for (label, &percent) in &sim.input.policy.cost.max_share {
         let mut by_value: BTreeMap<&str, Vec<OfferingIx>> = BTreeMap::new();
-        for (offering, offering_info) in OfferingIx::enumerate(&sim.input.offerings) {
+        for (offering, offering_info) in OfferingIx::enumerate(sim.input.offerings.iter()) {
             if let Some(value) = offering_info.template.labels.get(label) {
                 by_value.entry(value).or_default().push(offering);
             }

@@ -40,8 +40,9 @@ pub struct ScalingInput<'a> {
     /// The user's settings for this cluster.
     pub policy: &'a KubePolicy,
     pub tuning: Tuning,
-    /// The kinds of machine that can be launched, in the order of the configuration, which breaks ties.
-    pub offerings: Vec<OfferingOption>,
+    /// The kinds of machine that can be launched, in the order of the configuration, which breaks ties. Shared,
+    /// because there can be very many, and the input is copied to decide for pods with preferences.
+    pub offerings: Arc<[OfferingOption]>,
     /// The machines that exist or are starting, oldest first, including nodes that Ostler does not manage.
     pub machines: Vec<Machine>,
     /// The maximum number of machines over all offerings. `None` means no limit.
@@ -104,7 +105,7 @@ impl<'a> ScalingInput<'a> {
             now,
             cluster,
             policy,
-            offerings,
+            offerings: offerings.into(),
             machines,
             tuning: Tuning::without(&policy.ablated_rules),
             max_machines: None,
@@ -282,7 +283,8 @@ pub struct Machine {
     /// The launch time by Ostler's own clock. `None` if Ostler took over a machine that it had not launched.
     pub launched_at: Option<Timestamp>,
     /// Set if every app (such as a Deployment) with pods on the machine has had pods moved by a drain at this time or
-    /// later, and the load has not changed since. The machine's unneeded wait can then end early.
+    /// later, and the load has not changed since. The machine's unneeded wait can then end early, once no machine is
+    /// draining or being terminated.
     pub apps_moved_at: Option<Timestamp>,
     /// Whether the machine runs pods whose last move saved nothing, because they needed a new machine right afterwards.
     /// They are not moved again for a while.

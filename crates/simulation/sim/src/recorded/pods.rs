@@ -318,7 +318,7 @@ impl RecordedPod {
             return;
         }
         let mut merged = PodSpec::clone(spec);
-        for (key, value) in self.spec.labels.iter().filter(|(key, _)| !spec.labels.contains_key(*key)) {
+        for (key, value) in self.spec.labels.iter().filter(|(key, _)| !spec.labels.contains_key(key)) {
             merged.labels.insert(key.clone(), value.clone());
         }
         self.spec = if merged == **spec { spec.clone() } else { Arc::new(merged) };

@@ -408,7 +408,7 @@ fn describe_new_nodes(case: &ReplayCase<'_>, apps: &[RecordedApp], workload_env:
         let Some(node) = member.node.kube() else { continue };
         let labels = shared_labels.entry(member.offering).or_insert_with(|| node.labels.clone());
         labels.retain(|key, value| {
-            node.labels.get(key) == Some(&*value) && &**key != HOSTNAME && **value != *node.id.as_str()
+            node.labels.get(key) == Some(value) && &**key != HOSTNAME && **value != *node.id.as_str()
         });
         workload_env
             .behaviours

@@ -43,7 +43,9 @@ impl Simulation {
         if let Some(process) = &self.process {
             let mut setups = process.setups(&self.env);
             self.trace.log_suspended_pools(self.env.now, &setups);
-            setups.iter_mut().for_each(crate::prices::use_offering_sources);
+            for setup in &mut setups {
+                crate::prices::use_offering_sources(setup);
+            }
             self.feed_engine(Input::Configured(setups));
         }
     }

@@ -142,7 +142,7 @@ fn a_machine_that_is_gone_before_it_is_listed_is_asked_for_again() {
 fn taints_of_the_start_are_waited_for() {
     let mut world = KubeWorld::new();
     let taint = Taint { key: "net/agent".into(), value: "".into(), effect: TaintEffect::NoSchedule };
-    world.pool("general", 4, 16, 100, 10).node.as_mut().expect("a node").startup_taints.push(taint);
+    world.pool("general", 4, 16, 100, 10).node_or_default().startup_taints.push(taint);
     world.habits("general", MachineBehaviour { startup: minutes(3), ..KubeWorld::usual() });
     world.app("web", App::new("web", 8, 1000, 512));
     world.run(minutes(3));
@@ -411,7 +411,7 @@ fn machines_on_their_way_are_for_those_that_they_were_bought_for() {
         effect: ostler_model::kube::TaintEffect::NoSchedule,
     };
     world.pool("general", 4, 16, 100, 3);
-    world.pool("other", 4, 16, 20, 3).node.as_mut().expect("a node").taints = vec![taint("other")];
+    world.pool("other", 4, 16, 20, 3).node_or_default().taints = vec![taint("other")];
     world.app("plain", App::new("plain", 1, 3000, 512));
     let mut others = App::new("others", 1, 3000, 512);
     others.spec.tolerations = vec![ostler_model::kube::Toleration {

@@ -92,7 +92,7 @@ impl KubeWorld {
             resources,
             max,
             price: Price(price * 1000),
-            node: Some(Box::default()),
+            node: Some(Default::default()),
             ..Offering::from_plain_pool(Pool::new(PoolName::new(id), workload(), ProviderId::new("cloud")))
         });
         self.offerings.last_mut().expect("it was just added")

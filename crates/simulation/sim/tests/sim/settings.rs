@@ -139,7 +139,7 @@ fn a_cluster_is_stopped_only_after_its_idle_time_and_a_full_warning() {
     assert!(!stops(|one| one.memory.ray.idle.as_mut().expect("idle").warned_at = None), "nobody was warned");
     assert!(!stops(|one| head(one).idle = Millis(500)), "a task ran since the last look");
     assert!(!stops(|one| head(one).status = NodeStatus::Running));
-    assert!(!stops(|one| drop(head(one).labels.insert("ostler.dev/keep".into(), "true".into()))));
+    assert!(!stops(|one| head(one).labels.insert("ostler.dev/keep".into(), "true".into())));
     assert!(!stops(|one| one.state = None));
 }
 

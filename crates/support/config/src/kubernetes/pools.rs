@@ -217,7 +217,7 @@ impl OfferingBuilder {
             offering.launch_hash = node_hash(&offering, &node, &template);
             add_taints(&mut template, &node);
         }
-        offering.node = Some(Box::new(node));
+        offering.node = Some(node.into());
         OfferingConfig { offering, template, tags: self.tags.clone() }
     }
 }

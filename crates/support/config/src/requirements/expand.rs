@@ -262,7 +262,8 @@ impl WorkloadConfig {
 
     /// Whether both workloads have the same offerings. It may be `false` although they do.
     pub fn has_same_offerings(&self, other: &Self) -> bool {
-        let (pools, other_pools) = (&self.expansion.pools, &other.expansion.pools);
+        let pools = &self.expansion.pools;
+        let other_pools = &other.expansion.pools;
         self.offerings == other.offerings
             && pools.keys().eq(other_pools.keys())
             && pools.values().zip(other_pools.values()).all(|(pool, other)| pool.has_same_offerings(other))

@@ -137,7 +137,8 @@ impl ExpandedPool {
 
     /// The offerings that this pool could launch, without most of those that its `successor` has too.
     fn eligible_ids_at_risk(&self, successor: &Self) -> Vec<OfferingId> {
-        let (old, new) = (&self.settings, &successor.settings);
+        let old = &self.settings;
+        let new = &successor.settings;
         let has_same_suffixes = old.requirements.has_same_suffixes(&new.requirements)
             && old.selected_labels == new.selected_labels;
         if has_same_suffixes && Arc::ptr_eq(&self.selection, &successor.selection) {
@@ -169,7 +170,7 @@ impl ExpandedPool {
 
     /// Why no instance type meets the requirements. `None` if one does.
     pub(super) fn problem(&self) -> Option<&Excluded> {
-        self.selection.excluded().filter(|_| self.kept.types.is_empty())
+        if self.kept.types.is_empty() { self.selection.excluded() } else { None }
     }
 
     /// Whether both pools have the same offerings, without building any. It may be `false` although they do.

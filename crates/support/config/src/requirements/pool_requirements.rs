@@ -266,7 +266,7 @@ impl PoolRequirements {
 
         // Only Kubernetes offerings have a node template. For Ray and Polars, the pool's own `resources` take
         // precedence.
-        let Some(node) = &mut offering.node else {
+        let Some(node) = offering.node_mut() else {
             offering.resources.overwrite(&pool_template.resources);
             return offering;
         };
@@ -347,7 +347,7 @@ impl PoolRequirements {
         }
 
         // The rest applies only to Kubernetes. The pool's `interruption_rate` counts only for its spot offerings.
-        let Some(node) = &mut offering.node else { return offering };
+        let Some(node) = offering.node_mut() else { return offering };
         if *capacity != CapacityType::Spot {
             node.terms.interruption_rate = 0;
         }
@@ -474,7 +474,7 @@ fn is_custom_label(key: &str) -> bool {
 
 /// Sets the id of an offering, and the node label that repeats it.
 pub(super) fn set_id(offering: &mut Offering, id: OfferingId) {
-    if let Some(node) = &mut offering.node
+    if let Some(node) = offering.node_mut()
         && node.provider_labels.contains_key(OSTLER_POOL_LABEL)
     {
         node.provider_labels.insert(OSTLER_POOL_LABEL.into(), label_value(id.as_str()).into());

@@ -265,7 +265,7 @@ fn the_first_node_is_expected_to_have_the_labels_of_its_cloud() {
         ("karpenter.azure.com", "Standard_D4s_v5 4 16Gi 0.23", "sku-family", "D"),
     ] {
         let labels = node_labels(&on_cloud(group, "", prices).offerings[0].offering);
-        assert_eq!(labels.get(&*format!("{group}/{label}")), Some(&value.into()));
+        assert_eq!(labels.get(&format!("{group}/{label}")), Some(&value.into()));
     }
 }
 

@@ -127,7 +127,7 @@ impl ClassCapacity {
         let mut by_label: BTreeMap<_, Vec<&CapacityFacts>> = BTreeMap::new();
         let mut zones: BTreeMap<_, i128> = BTreeMap::new();
         for (_, capacity) in facts.capacities.iter().filter(|(_, capacity)| capacity.class == *class) {
-            let first_label = capacity.nodes.labels.first_key_value();
+            let first_label = capacity.nodes.labels.iter().next();
             by_label.entry(first_label).or_default().push(capacity);
 
             // An object that selects nothing but a zone also applies to future nodes in that zone.

@@ -117,7 +117,7 @@ pub fn parse_node(object: Value) -> Result<NodeFacts, String> {
     Ok(NodeFacts {
         cloud: machine.or_else(|| spec.provider_id.filter(|id| !id.is_empty()).map(CloudId::from)),
         offering,
-        is_control_plane: CONTROL_PLANE_LABELS.iter().any(|label| node.labels.contains_key(*label)),
+        is_control_plane: CONTROL_PLANE_LABELS.iter().any(|label| node.labels.contains_key(label)),
         address: address.map(|address| address.address.into()).unwrap_or_default(),
         is_unreachable: ready.is_some_and(|ready| ready.status == "Unknown"),
         has_startup_taint: node.taints.iter().any(is_startup_taint),

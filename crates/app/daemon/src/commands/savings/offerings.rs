@@ -4,7 +4,7 @@
 use crate::clock::now;
 use ostler_config::WorkloadConfig;
 use ostler_model::kube::{Cluster, INSTANCE_TYPE, ZONE};
-use ostler_model::{Observed, Offering, OfferingId, WorkloadState};
+use ostler_model::{LabelInterner, Observed, Offering, OfferingId, WorkloadState};
 use ostler_planner::Snapshot;
 use ostler_savings::{Restriction, machine_class};
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,9 +37,14 @@ pub fn offerings_for_estimate(config: &WorkloadConfig, cluster: &Arc<Cluster>) -
         };
         let all = pool.offerings();
         let shortlisted = shortlist_by_machine_class(&all, config, cluster);
-        for offering in all {
+        let mut interner = LabelInterner::default();
+        for mut offering in all {
             let zone = offering.labels.get(ZONE).map(|zone| &**zone);
             if shortlisted.contains(&offering.id) || running.contains(&(&offering.instance_type, zone)) {
+                offering.labels = interner.intern(&offering.labels);
+                if let Some(node) = offering.node_mut() {
+                    node.provider_labels = interner.intern(&node.provider_labels);
+                }
                 offerings.push(offering);
             }
         }

@@ -1,4 +1,4 @@
-//! Tests that the archive has the pods of a node, whoever removes that node.
+//! Tests that the archive records the pods of a removed node, whether Ostler or somebody else has removed it.
 
 use super::{ArchiveRecorder, ClusterView};
 use expect_test::expect;

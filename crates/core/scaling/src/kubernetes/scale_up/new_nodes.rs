@@ -19,7 +19,7 @@ use ostler_model::{LaunchCause, Millis, OfferingIx};
 
 /// Adds machines until each available offering has its minimum, as far as the limits allow.
 pub(super) fn add_for_minimums(sim: &mut Simulation<'_>) {
-    for (offering, offering_info) in OfferingIx::enumerate(&sim.input.offerings) {
+    for (offering, offering_info) in OfferingIx::enumerate(sim.input.offerings.iter()) {
         if offering_info.unavailable {
             continue;
         }
@@ -187,7 +187,7 @@ pub(in crate::kubernetes) fn machine_types(
     templates: &TemplateNodes,
 ) -> Vec<MachineType> {
     let mut types = Vec::with_capacity(sim.input.offerings.len());
-    for (offering, offering_info) in OfferingIx::enumerate(&sim.input.offerings) {
+    for (offering, offering_info) in OfferingIx::enumerate(sim.input.offerings.iter()) {
         // A weighted limit caps a sum, such as CPUs or the hourly price.
         let is_blocked = offering_info.unavailable || sim.limits.reached_weighted_limit(offering).is_some();
         types.push(MachineType {

@@ -109,7 +109,7 @@ fn max_pods(sim: &mut Simulation<'_>, templates: &mut TemplateNodes, spec: SpecI
 
     // Count the nodes that could still be added.
     let mut total = 0_i64;
-    for (offering, offering_info) in OfferingIx::enumerate(&input.offerings) {
+    for (offering, offering_info) in OfferingIx::enumerate(input.offerings.iter()) {
         if !matching.contains(offering) {
             continue;
         }

@@ -21,7 +21,7 @@ pub(super) fn find_smallest(sim: &mut Simulation<'_>, spec_ix: SpecIx) -> Option
     }
 
     let mut best: Option<(i128, Remedy)> = None;
-    for (offering, offering_info) in OfferingIx::enumerate(&input.offerings) {
+    for (offering, offering_info) in OfferingIx::enumerate(input.offerings.iter()) {
         if offering_info.removed_from_config {
             continue;
         }

@@ -46,7 +46,7 @@ impl TemplateNodes {
         let mut topology_classes = Vec::with_capacity(input.offerings.len());
         let mut first_with_signature = BTreeMap::new();
         let mut offerings_by_class: BTreeMap<u32, Vec<OfferingIx>> = BTreeMap::new();
-        for (offering, offering_info) in OfferingIx::enumerate(&input.offerings) {
+        for (offering, offering_info) in OfferingIx::enumerate(input.offerings.iter()) {
             let node = sim.cluster.add_node(&offering_info.template);
             free.push(sim.cluster.free(node).to_vec());
             topology_classes

@@ -211,7 +211,7 @@ fn with_aliases(offering: &Offering, names: &mut Aliases) -> Offering {
         instance_type: names.value(&offering.instance_type),
         ..offering.clone()
     };
-    if let Some(node) = &mut new.node {
+    if let Some(node) = new.node_mut() {
         node.taints = node.taints.iter().map(|taint| names.taint(taint)).collect();
         node.startup_taints = node.startup_taints.iter().map(|taint| names.taint(taint)).collect();
         let attach_limits = node.attach_limits.iter();

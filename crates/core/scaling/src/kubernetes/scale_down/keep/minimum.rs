@@ -47,7 +47,7 @@ impl MachineCounts {
         // A pool's minimum applies to the sum of its offerings.
         let mut pools = alloc::vec![None; offerings.len()];
         let mut surplus_by_pool = BTreeMap::new();
-        for (offering, offering_info) in OfferingIx::enumerate(offerings) {
+        for (offering, offering_info) in OfferingIx::enumerate(offerings.iter()) {
             if offering_info.pool.min > 0 {
                 let pool = sim.pools.pool_of(offering);
                 pools[offering] = Some(pool);
@@ -81,7 +81,7 @@ impl MachineCounts {
             .collect();
 
         let mut pools_to_relax = BTreeSet::new();
-        for (offering, offering_info) in OfferingIx::enumerate(&sim.input.offerings) {
+        for (offering, offering_info) in OfferingIx::enumerate(sim.input.offerings.iter()) {
             if !blocked_by_maximum.contains(&offering_info.id) {
                 continue;
             }

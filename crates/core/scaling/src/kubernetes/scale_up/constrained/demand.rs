@@ -178,7 +178,7 @@ impl Demand {
 
         // Adding a node is slow, so each offering's node is added once for all apps.
         let checkpoint = sim.cluster.checkpoint();
-        for (offering, offering_info) in OfferingIx::enumerate(&sim.input.offerings) {
+        for (offering, offering_info) in OfferingIx::enumerate(sim.input.offerings.iter()) {
             let node = sim.cluster.add_node(&offering_info.template);
             for (app, passing) in &mut uncached {
                 if sim.cluster.fits_ignoring_topology(app.spec, node) {

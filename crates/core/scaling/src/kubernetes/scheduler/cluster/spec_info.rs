@@ -346,7 +346,7 @@ impl<'s> LabelIndex<'s> {
         let mut by_label: BTreeMap<(&str, &str), Vec<SpecIx>> = BTreeMap::new();
         for (index, spec) in SpecIx::enumerate(specs) {
             for key in &keys {
-                if let Some((key, value)) = spec.labels.get_key_value(*key) {
+                if let Some((key, value)) = spec.labels.get_key_value(key) {
                     by_label.entry((key, value)).or_default().push(index);
                 }
             }
