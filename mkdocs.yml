@@ -49,8 +49,6 @@ nav:
       - guides/machines.md
       - guides/scale-down.md
       - guides/moves.md
-      - guides/kubernetes-apis.md
-      - guides/api-server.md
   - Ray and Polars:
       - guides/ray.md
       - guides/kuberay.md
@@ -78,12 +76,16 @@ nav:
       - reference/configuration.md
       - reference/cli.md
       - reference/scenarios.md
+      - reference/simulator.md
+      - reference/limits.md
       - reference/stores.md
+      - reference/replicas.md
       - reference/actions.md
       - reference/status.md
       - reference/web-console.md
       - reference/api.md
       - reference/metrics.md
+      - reference/alerts.md
       - reference/reasons.md
       - reference/errors.md
       - reference/machines.md
@@ -92,7 +94,11 @@ nav:
       - reference/scale-up.md
       - reference/scale-down.md
       - reference/moves.md
+      - reference/kubernetes-apis.md
+      - reference/api-server.md
+      - reference/defaults.md
       - reference/karpenter.md
+      - reference/cluster-autoscaler.md
       - reference/ray.md
       - reference/kuberay.md
       - reference/polars.md

@@ -457,10 +457,10 @@ fn alerts_and_dashboard_use_metrics_that_exist() {
 
 #[test]
 fn every_alert_has_advice() {
-    let page = text("docs/guides/on-call.md");
+    let page = text("docs/reference/alerts.md");
     let alerts = text("deploy/helm/ostler/monitoring/alerts.yaml");
     for alert in alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
-        assert!(page.contains(&format!("`{alert}`")), "docs/guides/on-call.md does not name {alert}");
+        assert!(page.contains(&format!("`{alert}`")), "docs/reference/alerts.md does not name {alert}");
     }
 }
 

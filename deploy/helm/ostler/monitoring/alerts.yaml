@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. docs/guides/on-call.md says what to do about each.
+# Alert rules for Prometheus. docs/reference/alerts.md says what to do about each.
 groups:
   - name: ostler
     rules:
