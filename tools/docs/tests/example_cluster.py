@@ -1,6 +1,7 @@
 """The cluster that the manual's transcripts show: five nodes of Karpenter, behind a mock of the API server.
 
-The mock stores, lists and watches objects. It has no scheduler and no controller, so only Ostler changes anything.
+The mock stores, lists and watches objects, and an evicted pod stops at once. It has no scheduler and no controller, so
+only Ostler changes anything.
 """
 
 import copy
@@ -103,6 +104,15 @@ class ApiServer(ThreadingHTTPServer):
             self.changed.notify_all()
             return item
 
+    def evict(self, name: str) -> tuple[int, Object]:
+        item = self.objects.pop(("pods", name), None)
+        if item is None:
+            return status(404, "NotFound")
+        last_state = merge_patch(item, {"metadata": {"resourceVersion": str(len(self.events) + 1)}})
+        self.events.append(("pods", {"type": "DELETED", "object": last_state}))
+        self.changed.notify_all()
+        return 201, {"apiVersion": "v1", "kind": "Status", "status": "Success", "code": 201}
+
     def watch(self, plural: str, query: dict[str, str]) -> Iterator[Object]:
         position = int(query.get("resourceVersion") or 0)
         ends_at = time.monotonic() + int(query.get("timeoutSeconds", 1800))
@@ -136,6 +146,8 @@ class ApiServer(ThreadingHTTPServer):
         if method == "GET" and not name:
             items = [item for (kind, _), item in self.objects.items() if kind == plural and is_selected(item, query)]
             return 200, {"metadata": {"resourceVersion": str(len(self.events))}, "items": items}
+        if method == "POST" and path.endswith("/eviction") and "dryRun" not in query:
+            return self.evict(name)
         if method == "POST":
             body["metadata"].setdefault("name", f"generated-{len(self.events)}")
             return 201, body if "dryRun" in query else self.put(plural, body)
@@ -289,6 +301,14 @@ def add_pending_pod(server: ApiServer) -> None:
     """A pod that gets no node, because it needs an architecture that its NodePool does not allow."""
     on_arm = {"spec": {"nodeSelector": {"kubernetes.io/arch": "arm64"}}}
     server.put("pods", merge_patch(pod("search-0", "general", 2), on_arm))
+
+
+def start_with_pending_pods() -> ApiServer:
+    """A cluster without nodes, in which a pod of 6 cores and one of 64 are pending."""
+    server = start_without_nodes()
+    for name, cpu in (("web-0", 6), ("huge-0", 64)):
+        server.put("pods", merge_patch(pod(name, "general", cpu), {"spec": {"nodeSelector": None}}))
+    return server
 
 
 def start_without_nodes() -> ApiServer:

@@ -8,6 +8,7 @@ import contextlib
 import json
 import os
 import re
+import secrets
 import socket
 import subprocess
 import tempfile
@@ -24,20 +25,31 @@ from test_docs import BLOCK, ROOT, pages
 
 PATIENCE_S = 120
 
-# These need only the files that their page shows, in YAML blocks whose first line is `# NAME.yaml`.
+# These need only the files that their page shows, in YAML blocks whose first line is `# NAME.yaml`, or those of
+# `scenarios`.
 OFFLINE = ("ostler sim ", "ostler check ", "ostler offerings ")
 
-# These run against the example cluster, in this order.
+# These run against the example cluster.
 SAVINGS = "ostler savings"
 SHADOW_STATUS = "ostler status --namespace ostler"
 PREVIEW = "ostler handover --from-karpenter --in-place general --dry-run"
 HAND_OVER_ONE = "ostler handover --from-karpenter --in-place general"
 HAND_OVER_ALL = "ostler handover --from-karpenter --in-place"
-EXPLAIN_NODE = "ostler explain node/ip-10-0-1-11 -n ostler"
+STATUS = "ostler status -n ostler"
+EXPLAIN_KEPT_NODE = "ostler explain node/ip-10-0-1-11 -n ostler"
+EXPLAIN_UNNEEDED_NODE = "ostler explain node/NODE -n ostler"
 EXPLAIN_POD = "ostler explain pod/search-0 -n ostler"
 GO_BACK = "ostler handover --to-karpenter --in-place"
+SWITCH = (SAVINGS, SHADOW_STATUS, PREVIEW, HAND_OVER_ONE, HAND_OVER_ALL, GO_BACK)
+ON_CALL = (STATUS, EXPLAIN_KEPT_NODE, EXPLAIN_UNNEEDED_NODE, EXPLAIN_POD)
 
+# These have a test of their own.
+JOURNAL_OF_EVICTION = "ostler journal --subject pod/EVICTED_POD -n ostler"
+TRIAL_STATUS = "ostler status"
 EXPLAIN_POLARS = "ostler explain analytics"
+
+# The example cluster's names for the placeholders of the on-call page.
+PLACEHOLDERS = {"NODE": "ip-10-0-1-13", "EVICTED_POD": "web-1"}
 
 # These need a recording or a real cluster. Their output is an excerpt of what a Rust test expects.
 FROM_RUST_TESTS = {
@@ -102,6 +114,8 @@ class Transcripts(unittest.TestCase):
 
     def ostler(self, command: str) -> str:
         """The chart is not installed, so a command asks the Ostler on this host instead of one in a namespace."""
+        for placeholder, name in PLACEHOLDERS.items():
+            command = command.replace(placeholder, name)
         arguments = re.sub(" (-n|--namespace) ostler", "", command).split()[1:]
         return subprocess.run(
             [self.program, *arguments],
@@ -138,13 +152,42 @@ class Transcripts(unittest.TestCase):
             difference = f"the page shows\n{transcript.output}\nbut the command prints\n{printed}"
             self.assertTrue(matches(transcript.output, printed), difference)
 
-    def check(self, command: str) -> None:
-        """Runs the command once, and compares each page that shows it."""
-        printed = self.ostler(command)
+    def check(self, command: str, patience_s: float = 0) -> None:
+        """Compares each page that shows the command. With patience, it is repeated until Ostler has caught up."""
         shown = [transcript for transcript in TRANSCRIPTS if transcript.command == command]
         self.assertTrue(shown, f"no page shows the output of `{command}`")
+
+        deadline = time.monotonic() + patience_s
+        printed = self.ostler(command)
+        while time.monotonic() < deadline and not all(matches(transcript.output, printed) for transcript in shown):
+            time.sleep(0.2)
+            printed = self.ostler(command)
         for transcript in shown:
             self.compare(transcript, printed)
+
+    def save_files_of(self, page: Path) -> None:
+        for _, _, content in BLOCK.findall(page.read_text()):
+            if name := re.match(r"# ([\w-]+\.yaml)\n", content):
+                (self.home / name[1]).write_text(content)
+
+    def connect_to(self, cluster: example_cluster.ApiServer) -> None:
+        self.addCleanup(cluster.close)
+        (self.home / "kubeconfig").write_text(cluster.kubeconfig())
+
+    def follow_node_pools(self) -> example_cluster.ApiServer:
+        """Starts the example cluster, and configures Ostler as the chart does."""
+        cluster = example_cluster.start()
+        self.connect_to(cluster)
+        token = self.home / "admin-token"
+        token.write_text(secrets.token_hex())
+        # The mock has no prices, so the built-in ones apply. Without an address, Ostler would look up Karpenter's.
+        config = {
+            "api": {"listen": self.api, "admin_token_file": str(token)},
+            "workloads": {"cluster": {"kind": "kubernetes", "follow_node_pools": True}},
+            "providers": {"karpenter": {"prices_url": f"http://127.0.0.1:{cluster.server_port}/metrics"}},
+        }
+        (self.home / "ostler.yaml").write_text(json.dumps(config))
+        return cluster
 
     def test_only_an_ellipsis_hides_a_difference(self) -> None:
         printed = "first\nwait 32.4 s\n\nlast\n"
@@ -154,23 +197,20 @@ class Transcripts(unittest.TestCase):
             self.assertFalse(matches(shown, printed), shown)
 
     def test_every_transcript_is_checked(self) -> None:
-        in_cluster = {SAVINGS, SHADOW_STATUS, PREVIEW, HAND_OVER_ONE, HAND_OVER_ALL, EXPLAIN_NODE, EXPLAIN_POD, GO_BACK}
-        checked = {*in_cluster, EXPLAIN_POLARS, *FROM_RUST_TESTS}
+        checked = {*SWITCH, *ON_CALL, JOURNAL_OF_EVICTION, TRIAL_STATUS, EXPLAIN_POLARS, *FROM_RUST_TESTS}
         unchecked = [
             (str(transcript.page.relative_to(ROOT)), transcript.command)
             for transcript in TRANSCRIPTS
             if transcript.command not in checked and not transcript.command.startswith(OFFLINE)
         ]
-        # The Rust test of the Kubernetes guide compares that page's `ostler status` with a real control plane.
-        self.assertEqual(unchecked, [("docs/guides/kubernetes.md", "ostler status")])
+        self.assertEqual(unchecked, [])
 
     def test_commands_that_read_only_files(self) -> None:
         offline = [transcript for transcript in TRANSCRIPTS if transcript.command.startswith(OFFLINE)]
         self.assertGreater(len(offline), 4)
+        (self.home / "scenarios").symlink_to(ROOT / "scenarios")
         for transcript in offline:
-            for _, _, content in BLOCK.findall(transcript.page.read_text()):
-                if name := re.match(r"# ([\w-]+\.yaml)\n", content):
-                    (self.home / name[1]).write_text(content)
+            self.save_files_of(transcript.page)
             self.compare(transcript, self.ostler(transcript.command))
 
     def test_excerpts_of_rust_tests(self) -> None:
@@ -181,33 +221,35 @@ class Transcripts(unittest.TestCase):
             self.assertTrue(is_expected, f"{source} no longer expects what {transcript.page} shows")
 
     def test_the_switch_from_karpenter_and_back(self) -> None:
-        cluster = example_cluster.start()
-        self.addCleanup(cluster.close)
-        (self.home / "kubeconfig").write_text(cluster.kubeconfig())
-        # The mock has no prices, so the built-in ones apply. Without an address, Ostler would look up Karpenter's.
-        config = {
-            "workloads": {"cluster": {"kind": "kubernetes", "follow_node_pools": True}},
-            "providers": {"karpenter": {"prices_url": f"http://127.0.0.1:{cluster.server_port}/metrics"}},
-        }
-        (self.home / "ostler.yaml").write_text(json.dumps(config))
-
+        cluster = self.follow_node_pools()
         self.check(SAVINGS)
         with self.running("--shadow"):
-            self.wait_for(SHADOW_STATUS, "under Karpenter")
-            self.check(SHADOW_STATUS)
+            self.check(SHADOW_STATUS, PATIENCE_S)
             self.check(PREVIEW)
 
         with self.running():
             self.check(HAND_OVER_ONE)
             self.check(HAND_OVER_ALL)
-            # The node is closed until a search for savings finds that it should receive the pods of another.
-            self.wait_for(EXPLAIN_NODE, "forbids it [node_kept]")
-            self.check(EXPLAIN_NODE)
+            # The reasons of the nodes are final only after the next search for savings.
+            for command in (STATUS, EXPLAIN_KEPT_NODE, EXPLAIN_UNNEEDED_NODE):
+                self.check(command, PATIENCE_S)
 
             example_cluster.add_pending_pod(cluster)
-            self.wait_for(EXPLAIN_POD, "infeasible")
-            self.check(EXPLAIN_POD)
+            self.check(EXPLAIN_POD, PATIENCE_S)
         self.check(GO_BACK)
+
+    def test_an_eviction(self) -> None:
+        self.follow_node_pools()
+        with self.running():
+            self.assertIn("Handed 5 nodes over", self.ostler(HAND_OVER_ALL))
+            self.assertIn("will be drained", self.ostler("ostler drain node/NODE -f ostler.yaml"))
+            self.check(JOURNAL_OF_EVICTION, PATIENCE_S)
+
+    def test_a_shadow_with_pools_of_its_own(self) -> None:
+        self.connect_to(example_cluster.start_with_pending_pods())
+        self.save_files_of(ROOT / "docs/guides/kubernetes.md")
+        with self.running():
+            self.check(TRIAL_STATUS, PATIENCE_S)
 
     def test_a_request_of_polars(self) -> None:
         service = free_address()
@@ -219,5 +261,4 @@ class Transcripts(unittest.TestCase):
             headers = {"content-type": "application/json"}
             request = urllib.request.Request(f"http://{service}/scale_to", b'{"amount": 2}', headers)
             urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=PATIENCE_S).close()
-            self.wait_for(EXPLAIN_POLARS, "2 ready")
-            self.check(EXPLAIN_POLARS)
+            self.check(EXPLAIN_POLARS, PATIENCE_S)
