@@ -128,6 +128,8 @@ impl<'a> Packer<'a> {
     pub(super) fn find_interchangeable_types(&mut self) {
         let originals = self.input.machine_types;
         let mut by_price: Vec<OfferingIx> = OfferingIx::all(self.types.len()).collect();
+        // In a cluster with many pools, most types accept none of the groups, and never get a machine.
+        by_price.retain(|&type_ix| !self.types[type_ix].accepted_groups.is_empty());
         by_price.sort_by_key(|&type_ix| (originals[type_ix].price, type_ix));
 
         for same_price in by_price.chunk_by(|&a, &b| originals[a].price == originals[b].price) {
@@ -177,10 +179,12 @@ impl<'a> Packer<'a> {
         }
     }
 
-    /// Activates the wanted types that may still add a machine, deactivates all others, and recomputes the values.
+    /// Activates the wanted types that accept a group and may still add a machine. Deactivates all others, and
+    /// recomputes the values.
     pub(super) fn activate_types(&mut self, is_wanted: impl Fn(&MachineType) -> bool) {
         for (prepared, original) in self.types.iter_mut().zip(self.input.machine_types) {
-            prepared.is_active = is_wanted(original) && original.max_new > 0;
+            prepared.is_active =
+                is_wanted(original) && original.max_new > 0 && !prepared.accepted_groups.is_empty();
         }
         self.deactivate_duplicates();
         self.compute_values();
@@ -261,17 +265,13 @@ impl<'a> Packer<'a> {
         dual_prices::resource_prices(&machines, &demand)
     }
 
-    /// The active types that accept at least one group.
-    pub(super) fn usable_types(&self) -> impl Iterator<Item = OfferingIx> {
-        OfferingIx::all(self.types.len()).filter(|&type_ix| {
-            self.types[type_ix].is_active && !self.types[type_ix].accepted_groups.is_empty()
-        })
+    pub(super) fn active_types(&self) -> impl Iterator<Item = OfferingIx> {
+        OfferingIx::all(self.types.len()).filter(|&type_ix| self.types[type_ix].is_active)
     }
 
     /// The active types, the cheapest first.
     pub(super) fn active_types_by_price(&self) -> Vec<OfferingIx> {
-        let mut active: Vec<OfferingIx> =
-            OfferingIx::all(self.types.len()).filter(|&type_ix| self.types[type_ix].is_active).collect();
+        let mut active: Vec<OfferingIx> = self.active_types().collect();
         active.sort_by_key(|&type_ix| (self.types[type_ix].price, type_ix));
         active
     }

@@ -54,7 +54,7 @@ impl WorkBudget {
 /// Why the linear program cannot be used for this input, or `None` if it can. A [`Caveat`] tells the user why a
 /// [`Quote`], the price of a launch with a lower bound on it, has a weak bound or none.
 fn reason_to_skip(packer: &Packer<'_>) -> Option<Caveat> {
-    for type_ix in packer.usable_types() {
+    for type_ix in packer.active_types() {
         if packer.input.machine_types[type_ix].price == 0 {
             return Some(Caveat::MissingPrice);
         }
@@ -95,7 +95,7 @@ pub(crate) fn quote(input: &PackingInput<'_>, batches: Vec<Batch>) -> (Quote, Ve
     // The real price that a cost of 1 in the linear program stands for. The packer has rescaled the prices, and the
     // lowest rate for converting them back keeps the bound valid.
     let rates = packer
-        .usable_types()
+        .active_types()
         .map(|type_ix| input.machine_types[type_ix].price as f64 / packer.types[type_ix].price as f64);
     let price_unit = lp.price_unit * rates.reduce(f64::min).unwrap_or(1.0);
 
@@ -111,7 +111,7 @@ pub(crate) fn quote(input: &PackingInput<'_>, batches: Vec<Batch>) -> (Quote, Ve
 
     // Every packing costs a multiple of the prices' greatest common divisor, so the bound can be rounded up to one. For
     // example, with prices of 20 and 30, a bound of 43 becomes 50.
-    let divisor = packer.usable_types().map(|type_ix| input.machine_types[type_ix].price).fold(0, gcd).max(1);
+    let divisor = packer.active_types().map(|type_ix| input.machine_types[type_ix].price).fold(0, gcd).max(1);
     // The factor just below 1 keeps a rounding error from raising the bound to the next multiple.
     let fractional_bound = (lp.lower_bound() * price_unit * (1.0 - 1e-9)) as u64;
     quote.lower_bound = Price(divisor).times(fractional_bound.div_ceil(divisor));

@@ -328,7 +328,7 @@ pub(super) fn clip_load(load: &[(usize, u64)], available: &[u64]) -> Load {
 
 /// The usable types, without those whose loads all fit on another type that costs no more and cannot reach its limit.
 fn undominated_types(packer: &Packer<'_>, limits: &LaunchLimits, batches: &[Batch]) -> Vec<OfferingIx> {
-    let mut by_price: Vec<OfferingIx> = packer.usable_types().collect();
+    let mut by_price: Vec<OfferingIx> = packer.active_types().collect();
     by_price.sort_by_key(|&type_ix| packer.types[type_ix].price);
     let batch_prices =
         batches.iter().map(|batch| packer.types[batch.machine_type].price.saturating_mul(batch.count));
