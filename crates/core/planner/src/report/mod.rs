@@ -319,11 +319,11 @@ impl Report {
         removal_times: &RemovalTimes<'_>,
     ) {
         self.instances.reserve(explanations.len());
+        let mut states_by_offering: BTreeMap<&OfferingId, BTreeMap<StateName, u32>> = BTreeMap::new();
         for (serial, instance) in instances.iter().filter(|(_, instance)| !instance.state().name().is_final())
         {
-            if let Some(row) = self.pools.iter_mut().find(|row| row.pool == *instance.offering()) {
-                *row.states.entry(instance.state().name()).or_insert(0) += 1;
-            }
+            let states = states_by_offering.entry(instance.offering()).or_default();
+            *states.entry(instance.state().name()).or_default() += 1;
 
             let explanation = explanations.get_mut(serial).map(core::mem::take).unwrap_or_default();
             let mut report = InstanceReport::new(instance);
@@ -341,6 +341,10 @@ impl Report {
                 report.closed = explanation.closed.map(|why| Reason::NodeClosed { why });
             }
             self.instances.push(report);
+        }
+
+        for row in &mut self.pools {
+            row.states = states_by_offering.remove(&row.pool).unwrap_or_default();
         }
         self.sum_headroom_cost();
     }

@@ -17,7 +17,8 @@ pub(crate) fn group_rows_by_pool(report: &mut Report, offerings: &[Offering], me
         return;
     }
 
-    let mut rows: Vec<Option<PoolReport>> = report.pools.drain(..).map(Some).collect();
+    let mut rows: Vec<Option<PoolReport>> =
+        core::mem::take(&mut report.pools).into_iter().map(Some).collect();
     for (pool, members) in Pools::from_offerings(offerings.iter().map(|offering| &offering.pool)).iter() {
         let mut offering_rows = Vec::new();
         for &index in members {
