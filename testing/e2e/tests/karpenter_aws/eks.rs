@@ -90,7 +90,12 @@ impl<'a> Reader<'a> {
         self.paste("1. ", 0, "per hour").await;
 
         let running = self.apps();
-        self.paste("2. ", 0, "[shadow]").await;
+        let status = self.paste("2. ", 0, "[shadow]").await;
+        assert_eq!(
+            status.matches("  would be ").count(),
+            2,
+            "the first status has the verdicts on Karpenter's nodes"
+        );
         self.paste("3. ", 0, "as general/").await;
         self.paste("3. ", 1, "Handed 1 node over").await;
         assert_eq!(self.apps(), running);

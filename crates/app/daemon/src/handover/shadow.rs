@@ -48,9 +48,8 @@ async fn preview_workload(status: &StatusStore, snapshot: Arc<Snapshot>) {
     // Use a plain thread, because the runtime would wait for a blocking task when Ostler stops.
     let (sender, result) = oneshot::channel();
     std::thread::spawn(move || drop(sender.send(preview_all_node_pools(&snapshot, &config, &prices))));
-    if let Ok(Some(previews)) = result.await {
-        status.record_previews(&workload, previews);
-    }
+    // A preview that fails leaves no verdicts, instead of outdated ones or a shadow that never becomes ready.
+    status.record_previews(&workload, result.await.ok().flatten().unwrap_or_default());
 }
 
 /// What would become of the nodes of all NodePools for which Ostler has a pool. `None` if the cluster is not observed.

@@ -28,7 +28,7 @@ use ostler_model::kube::Cluster;
 use ostler_model::{
     CloudInstance, InstanceId, Node, NodeId, Observed, ProviderId, Timestamp, WorkloadId, pluralize,
 };
-use ostler_planner::{InstanceReport, Plan, Snapshot};
+use ostler_planner::{HoldReason, InstanceReport, Plan, Snapshot};
 use ostler_savings::{Savings, SavingsInput};
 use ostler_wire::{NodePreview, ProviderStatus, WorkloadStatus};
 use parking_lot::Mutex;
@@ -97,8 +97,16 @@ struct WorkloadEntry {
     plan: Option<Arc<Plan>>,
     /// In shadow mode, the input of the latest plan, until the handover has been previewed for it.
     snapshot_to_preview: Option<Arc<Snapshot>>,
-    /// In shadow mode, what would become of each of Karpenter's nodes.
-    previews: Arc<BTreeMap<NodeId, NodePreview>>,
+    /// In shadow mode, what would become of each of Karpenter's nodes. `None` before the first preview.
+    previews: Option<Arc<BTreeMap<NodeId, NodePreview>>>,
+}
+
+impl WorkloadEntry {
+    /// Whether this is a Kubernetes cluster in shadow mode that has been planned, but not previewed.
+    fn awaits_first_preview(&self) -> bool {
+        let is_shadow = self.plan.as_ref().is_some_and(|plan| plan.report.hold == Some(HoldReason::Shadow));
+        is_shadow && self.cluster.is_some() && self.previews.is_none()
+    }
 }
 
 impl StatusStore {
@@ -241,7 +249,7 @@ impl StatusStore {
         if snapshot.policy.is_shadow() && snapshot.kubernetes().is_some() {
             entry.snapshot_to_preview = Some(snapshot.clone());
         } else {
-            entry.previews = Arc::default();
+            entry.previews = None;
         }
     }
 
@@ -257,7 +265,7 @@ impl StatusStore {
     /// Records what would become of Karpenter's nodes after a handover.
     pub(crate) fn record_previews(&self, workload: &WorkloadId, previews: BTreeMap<NodeId, NodePreview>) {
         if let Some(entry) = self.lock_for_update().workloads.get_mut(workload) {
-            entry.previews = Arc::new(previews);
+            entry.previews = Some(Arc::new(previews));
         }
     }
 
@@ -391,7 +399,7 @@ impl WorkloadEntry {
             cluster: None,
             plan: None,
             snapshot_to_preview: None,
-            previews: Arc::default(),
+            previews: None,
         }
     }
 }

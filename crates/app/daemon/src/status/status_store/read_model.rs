@@ -138,6 +138,10 @@ impl ReadModel for StatusStore {
                     Some(WorkloadEntry { status: WorkloadStatus { failure: Some(failure), .. }, .. }) => {
                         return Err(format!("workload {id}: {failure}"));
                     }
+                    // Until then, the status after `helm install --wait` would call Karpenter's nodes unmanaged.
+                    Some(entry) if entry.awaits_first_preview() => {
+                        return Err(format!("workload {id}: the handover is not previewed yet"));
+                    }
                     Some(entry) if entry.plan.is_some() => {}
                     _ => return Err(format!("workload {id}: not planned yet")),
                 },
@@ -178,7 +182,7 @@ impl StatusStore {
                 node: node.clone(),
                 details: self.node_details(&status.workload, node),
                 cordoned: false,
-                preview: previews.get(&node.id).cloned(),
+                preview: previews.as_ref().and_then(|previews| previews.get(&node.id)).cloned(),
             })
             .collect();
 
