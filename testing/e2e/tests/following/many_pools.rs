@@ -3,12 +3,12 @@
 use super::cluster::World;
 use super::manifest::{LIMITS, Manifest};
 use super::mock::Mock;
-use ostler_model::kube::{CAPACITY_TYPE, ZONE};
+use ostler_model::kube::{CAPACITY_TYPE, NODE_POOL, ZONE};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 
-const NODE_POOLS: usize = 50;
-const PEAK_MIB_MAX: u64 = 400;
+const NODE_POOLS: usize = 100;
+const PEAK_MIB_MAX: u64 = 500;
 
 /// A price table of 600 instance types. A followed NodePool allows only the types that have a price.
 fn many_types() -> String {
@@ -33,8 +33,17 @@ fn large_node_pool() -> Value {
     node_pool
 }
 
+/// A Deployment whose pod no NodePool can run. The pod's size keeps hundreds of offerings of each NodePool in every
+/// plan, as the pods of a real cluster do.
+fn unplaceable_app() -> Value {
+    let container = json!({"name": "c", "image": "none", "resources": {"requests": {"cpu": "6"}}});
+    let labels = json!({"app": "unplaceable"});
+    let pod = json!({"metadata": {"labels": labels}, "spec": {"nodeSelector": {NODE_POOL: "none"}, "containers": [container]}});
+    json!({"apiVersion": "apps/v1", "kind": "Deployment", "spec": {"selector": {"matchLabels": labels}, "template": pod}})
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn fifty_large_node_pools_and_an_edit_take_little_memory() {
+async fn a_hundred_large_node_pools_and_an_edit_take_little_memory() {
     let mock = Mock::start().await;
     let mut world = World::new(&mock.kubeconfig(), &mock.kubeconfig()).await;
     world.write("types.txt", &(world.read("types.txt") + &many_types()));
@@ -42,6 +51,7 @@ async fn fifty_large_node_pools_and_an_edit_take_little_memory() {
         world.apply(&format!("team-{number}"), large_node_pool()).await;
     }
     world.apply("web", Manifest { is_stopped: true, ..Manifest::default() }.patch()).await;
+    world.apply("unplaceable", unplaceable_app()).await;
     world.restart().await;
     world.scale("web", 1).await;
     world.until("the pod runs", async || world.placed("web").await.len() == 1).await;
