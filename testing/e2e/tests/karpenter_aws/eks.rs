@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 const PAGE: &str = include_str!("../../../../docs/getting-started/eks.md");
 const CATEGORY: &str = "karpenter.k8s.aws/instance-category";
+const HASH: &str = "karpenter.sh/nodepool-hash";
 const EDIT_WITHIN: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread")]
@@ -169,6 +170,10 @@ impl<'a> Reader<'a> {
             tokio::join!(self.deploy("api", "general", "1500m"), self.deploy("import", "batch", "1500m"));
         assert!(is_ostlers(&api) && !is_ostlers(&import), "{api:?} {import:?}");
         assert_eq!(self.account.claims().await.len(), 4, "no pod has got two nodes");
+
+        let status = async || self.type_in("ostler status --namespace ostler").await;
+        self.until("the status has Karpenter's nodes", async || status().await.contains("2 under Karpenter"))
+            .await;
     }
 
     async fn claims_of(&self, node_pool: &str) -> Vec<DynamicObject> {
@@ -197,8 +202,17 @@ impl<'a> Reader<'a> {
         self.until("a renewal begins", async || self.claims_of("general").await.iter().any(has_class)).await;
         assert!(began.elapsed() < EDIT_WITHIN, "{:?}\n{}", began.elapsed(), self.account.logs());
 
-        self.until("all nodes are renewed", async || self.claims_of("general").await.iter().all(is_new))
-            .await;
+        // Karpenter updates the NodePool's hash after the edit. A node that is launched before that is renewed again.
+        self.until("all nodes are renewed", async || {
+            let annotations =
+                self.account.kubectl("get nodepool general --output=jsonpath={.metadata.annotations}");
+            let has_new_hash = |claim: &DynamicObject| {
+                claim.annotations().get(HASH).is_some_and(|hash| annotations.contains(hash))
+            };
+            let claims = self.claims_of("general").await;
+            claims.len() == 2 && claims.iter().all(|claim| is_new(claim) && has_new_hash(claim))
+        })
+        .await;
         self.type_in("kubectl wait --for=condition=Available --timeout=180s deployment --all").await;
     }
 
