@@ -1,6 +1,7 @@
-//! Keeps the preview of a handover up to date in shadow mode, in which Ostler only reports what it would do.
+//! Keeps the preview of a handover up to date while Karpenter still runs NodePools: in shadow mode, in which Ostler
+//! only reports what it would do, and after a handover of only some NodePools.
 //!
-//! Karpenter's nodes are not Ostler's before the handover, so a shadow's own plans say nothing about them. The status
+//! Karpenter's nodes are not Ostler's before the handover, so Ostler's own plans say nothing about them. The status
 //! shows the verdicts of `ostler handover --in-place --dry-run` for those nodes instead.
 
 use super::{as_live_ostler, coverage, preview};
@@ -23,8 +24,8 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// most.
 const PAUSE_FACTOR: u32 = 20;
 
-/// Starts a task that previews the handover for the newest snapshot of each workload in shadow mode. Dropping the result
-/// stops the task.
+/// Starts a task that previews the handover for the newest snapshot of each such workload. Dropping the result stops the
+/// task.
 pub(crate) fn spawn_previewer(status: Arc<StatusStore>) -> JoinSet<()> {
     let mut task = JoinSet::new();
     task.spawn(async move {
@@ -49,16 +50,21 @@ async fn preview_workload(status: &StatusStore, snapshot: Arc<Snapshot>) {
     let (sender, result) = oneshot::channel();
     std::thread::spawn(move || drop(sender.send(preview_all_node_pools(&snapshot, &config, &prices))));
     // A preview that fails leaves no verdicts, instead of outdated ones or a shadow that never becomes ready.
-    status.record_previews(&workload, result.await.ok().flatten().unwrap_or_default());
+    let previews = result.await.unwrap_or_else(|_| {
+        tracing::error!(%workload, "the preview of the handover has failed, so Karpenter's nodes have no verdicts");
+        None
+    });
+    status.record_previews(&workload, previews.unwrap_or_default());
 }
 
-/// What would become of the nodes of all NodePools for which Ostler has a pool. `None` if the cluster is not observed.
+/// What would become of the nodes of Karpenter's NodePools for which Ostler has a pool. `None` if the cluster is not observed.
 fn preview_all_node_pools(
     snapshot: &Snapshot,
     config: &Configuration,
     prices: &BTreeMap<ProviderId, LiveSource>,
 ) -> Option<BTreeMap<NodeId, NodePreview>> {
-    let node_pools = coverage::covered_pools(snapshot, config).node_pools;
+    let coverage = coverage::covered_pools(snapshot, config);
+    let node_pools = if snapshot.policy.is_shadow() { coverage.node_pools } else { coverage.suspended };
     if node_pools.is_empty() {
         return Some(BTreeMap::new());
     }

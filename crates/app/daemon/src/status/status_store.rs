@@ -95,9 +95,9 @@ struct WorkloadEntry {
     cluster: Option<Arc<Cluster>>,
     /// The latest plan that has taken effect. `None` before the first.
     plan: Option<Arc<Plan>>,
-    /// In shadow mode, the input of the latest plan, until the handover has been previewed for it.
+    /// While Karpenter runs a pool, the input of the latest plan, until the handover has been previewed for it.
     snapshot_to_preview: Option<Arc<Snapshot>>,
-    /// In shadow mode, what would become of each of Karpenter's nodes. `None` before the first preview.
+    /// What would become of each of Karpenter's nodes. `None` before the first preview.
     previews: Option<Arc<BTreeMap<NodeId, NodePreview>>>,
 }
 
@@ -241,14 +241,18 @@ impl StatusStore {
         savings.entry(workload.clone()).or_default().add(counters, workload, estimate, Instant::now());
     }
 
-    /// Has the handover previewed for the input of a plan if its workload is a Kubernetes cluster in shadow mode, and
-    /// otherwise drops any previews.
+    /// Has the handover previewed for the input of a plan if its workload is a Kubernetes cluster in shadow mode, or
+    /// one in which Karpenter still runs some pools. Otherwise drops any previews.
     pub(crate) fn queue_preview(&self, snapshot: &Arc<Snapshot>) {
         let mut state = self.state.lock();
         let entry = state.workload_entry(&self.connections, &snapshot.workload);
-        if snapshot.policy.is_shadow() && snapshot.kubernetes().is_some() {
+        let has_other_autoscaler = snapshot.kubernetes().is_some_and(|(policy, _)| {
+            policy.shadow || policy.pools.values().any(|rules| rules.is_suspended)
+        });
+        if has_other_autoscaler {
             entry.snapshot_to_preview = Some(snapshot.clone());
         } else {
+            entry.snapshot_to_preview = None;
             entry.previews = None;
         }
     }
