@@ -31,6 +31,8 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
+/// The most NodePools that Ostler converts or follows, because a workload can have no more pools with `requirements`.
+pub(crate) const POOLS_MAX: usize = 200;
 /// NVIDIA's label with the number of time slices of each GPU.
 pub(crate) const GPU_REPLICAS: &str = "nvidia.com/gpu.replicas";
 /// The fields of a NodePool that the converter knows, by the JSON pointer of their parent.
@@ -131,6 +133,12 @@ pub fn configuration(
         source.check(&pools)?;
         let pool_budgets = budget::convert(&mut source)?;
         let pool = pool::convert(&mut source, types, objects)?;
+        let earlier_with_requirements = pools.values().filter(|pool| !pool["requirements"].is_null()).count();
+        if earlier_with_requirements == POOLS_MAX && !pool["requirements"].is_null() {
+            let problem =
+                format!("is that of one NodePool too many: Ostler manages at most {POOLS_MAX} NodePools");
+            return Err(source.invalid("/metadata/name", &problem));
+        }
         are_types_built_in &= offerings::is_on_aws(object);
         for note in source.notes.into_iter().chain(differences::notes(object, &installation)) {
             pool_notes.add_note(object, &note);

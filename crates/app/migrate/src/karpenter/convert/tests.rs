@@ -510,3 +510,19 @@ fn a_preview_has_the_notes_of_a_followed_node_pool() {
         "{notes:?}"
     );
 }
+
+#[test]
+fn more_than_200_node_pools_are_refused_at_the_first_one_too_many() {
+    let mut node_pool = objects().remove(0);
+    let mut node_pools = Vec::new();
+    for number in 1..=202 {
+        node_pool["metadata"]["name"] = format!("team-{number}").into();
+        node_pools.push(node_pool.clone());
+    }
+    let types = InstanceTypes::read("/types.txt", TABLE).expect("instance types");
+    let convert = |count: usize| configuration(&node_pools[..count], Some(&types), &Default::default());
+
+    assert!(convert(200).is_ok());
+    expect!["NodePool team-201: metadata.name is that of one NodePool too many: Ostler manages at most 200 NodePools"]
+        .assert_eq(&convert(202).expect_err("a refusal").message);
+}

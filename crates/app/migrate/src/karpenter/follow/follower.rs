@@ -21,8 +21,6 @@ use ostler_provider_nodeclaims::{node_class, node_pool};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// The most pools with `requirements` that a configuration may have.
-const POOLS_MAX: usize = 200;
 /// How long a deleted NodePool is kept at least. By then, a launch that began before the deletion has its NodeClaim.
 const FORGET_AFTER: Millis = Millis::secs(60);
 
@@ -165,8 +163,8 @@ impl Follower {
         let name = name(node_pool);
         let reference = class_reference(node_pool);
         let last = self.saved_settings.0.get(name);
-        if last.is_none() && self.saved_settings.0.len() >= POOLS_MAX {
-            return Err(format!("Ostler follows at most {POOLS_MAX} NodePools"));
+        if last.is_none() && self.saved_settings.0.len() >= convert::POOLS_MAX {
+            return Err(format!("Ostler follows at most {} NodePools", convert::POOLS_MAX));
         }
 
         // Fail if the user's limits or budgets are not known, so that the last valid settings stay.
