@@ -179,7 +179,7 @@ impl LaunchLimits {
     pub fn remaining(&self, offering: OfferingIx) -> u64 {
         let by_maximums = self.remaining_in_offering(offering).min(self.remaining_in_pool(offering));
         self.weighted_limits
-            .of(offering)
+            .for_offering(offering)
             .map(|limit| limit.machines_allowed(offering))
             .fold(by_maximums, u64::min)
     }
@@ -263,7 +263,7 @@ impl LaunchLimits {
 
     fn reached_weighted_limits(&self, offering: OfferingIx) -> impl Iterator<Item = LimitKind> {
         self.weighted_limits
-            .of(offering)
+            .for_offering(offering)
             .filter(move |weighted| weighted.machines_allowed(offering) == 0)
             .map(|weighted| weighted.limit.clone())
     }
@@ -271,12 +271,14 @@ impl LaunchLimits {
     /// Whether the offering's machines count toward a weighted limit that is exceeded. An exceeded weighted limit stops
     /// launches, but removes no machine.
     pub fn exceeds_weighted_limit(&self, offering: OfferingIx) -> bool {
-        self.weighted_limits.of(offering).any(|limit| limit.remaining < 0 && limit.weight(offering) > 0)
+        self.weighted_limits
+            .for_offering(offering)
+            .any(|limit| limit.remaining < 0 && limit.weight(offering) > 0)
     }
 
     /// Whether a machine of `other` uses at most as much of every weighted limit as a machine of `offering`.
     pub(crate) fn weighs_no_more(&self, other: OfferingIx, offering: OfferingIx) -> bool {
-        self.weighted_limits.of(other).all(|limit| limit.weight(other) <= limit.weight(offering))
+        self.weighted_limits.for_offering(other).all(|limit| limit.weight(other) <= limit.weight(offering))
     }
 
     /// Whether the limits always allow replacing up to `count` planned machines of `offering` with machines of `other`:

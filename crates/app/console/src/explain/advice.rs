@@ -118,8 +118,8 @@ const fn kubernetes_node_advice(why: &KubeKeepReason) -> Option<Advice> {
             "その Pod が配置されるか消されれば削除できる。",
         ],
         KubeKeepReason::AwaitsUnneededTime => [
-            "It is removed sooner with a shorter `scale_down.unneeded`.",
-            "`scale_down.unneeded` を短くすれば早く削除される。",
+            "It is removed sooner with a shorter `scale_down.unneeded`, and a shorter `consolidateAfter` if its NodePool has one.",
+            "`scale_down.unneeded` と、NodePool にあれば `consolidateAfter` を短くすれば早く削除される。",
         ],
         KubeKeepReason::DrainBudgetExhausted => {
             ["It is removed sooner with a larger disruption budget.", "バジェットを増やせば早く削除される。"]

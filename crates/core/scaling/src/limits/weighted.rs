@@ -91,7 +91,7 @@ impl WeightedLimits {
     }
 
     /// The limits toward which the offering may count, in their original order. It has no weight in any other.
-    pub(super) fn of(&self, offering: OfferingIx) -> impl Iterator<Item = &WeightedLimit> {
+    pub(super) fn for_offering(&self, offering: OfferingIx) -> impl Iterator<Item = &WeightedLimit> {
         limit_indexes(&self.segments, offering).iter().map(|&index| &self.limits[index])
     }
 
@@ -124,7 +124,7 @@ mod tests {
 
         for offering in OfferingIx::all(12) {
             let covering = limits.all().iter().filter(|limit| limit.weight(offering) > 0);
-            assert!(limits.of(offering).eq(covering), "{offering:?}");
+            assert!(limits.for_offering(offering).eq(covering), "{offering:?}");
         }
     }
 }

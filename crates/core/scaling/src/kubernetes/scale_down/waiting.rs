@@ -20,6 +20,8 @@ const WAIT_PERCENT_AT_EQUAL_COST: u64 = 400;
 /// A NotReady node waits for the setting `unready`. Any other waits for the setting `unneeded`, or for its
 /// [`extended_wait`] if that is longer, unless a recent drain of the same apps has already waited. The wait never ends
 /// before the [`earliest_removal`].
+///
+/// The result also has the earliest end that users see, which allows for everything that can shorten the wait.
 pub(super) fn removal_wait(
     sim: &Simulation<'_>,
     candidates: &Candidates<'_>,
@@ -44,7 +46,7 @@ pub(super) fn removal_wait(
     let is_empty = sim.workload_pods(machine).next().is_none();
     let unneeded_time = input.unneeded_time(machine, is_empty);
     let mut until = since + unneeded_time.max(extended_wait(sim, candidates, machine, per_hour));
-    // Users cannot count on the extension. It ends with a lull, or when a search finds a change that saves more.
+    // The extended wait may end at any time: when replicas stop being created, or a change is found that saves more.
     let mut earliest_end = since + unneeded_time;
 
     // The wait shows that the load stays low. `apps_moved_at` is set if drains have just moved pods of all apps (such
@@ -62,7 +64,7 @@ pub(super) fn removal_wait(
     }
 
     // Machines that are replaced together for their overspend share the first of their waits. Any search may choose
-    // such a set anew, once the accounts are as old as the `unneeded` time.
+    // such a set anew, and include a machine that has been overspending for the `unneeded` time.
     if let Some(overspend) = candidates.machines[machine].overspend
         && let Some(first_end) = candidates.groups.group_of(sim, machine).first_wait_end_with_overspend
     {
