@@ -212,8 +212,7 @@ impl WorkloadSession {
 
     /// Rebuilds the offerings from the configuration and the operators' caps. The next snapshot narrows them again.
     fn reset_offerings(&mut self) {
-        self.setup.offerings =
-            self.shortlist.reset().iter().map(|offering| self.memory.overrides.capped(offering)).collect();
+        self.setup.offerings = self.memory.overrides.capped(self.shortlist.reset());
     }
 
     /// Corrects the timestamps in the records and the planner's state for clock jumps.

@@ -84,21 +84,22 @@ impl Overrides {
             || (self.disruption_paused && record.state().name() != StateName::Queued)
     }
 
-    /// Returns the offering with its maximums lowered to the caps. A cap never goes below the configured minimum,
+    /// Returns the offerings with their maximums lowered to the caps. A cap never goes below the configured minimum,
     /// which may have been raised after the cap was set.
     ///
     /// For example, with a minimum of 2 and a maximum of 10, a cap of 5 gives a maximum of 5, and a cap of 1 gives 2.
-    pub fn capped(&self, offering: &Offering) -> Offering {
-        let mut capped = offering.clone();
-        if let Some(&offering_cap) = self.caps.get(offering.id.as_str()) {
-            capped.max = capped.max.min(offering_cap.max(offering.min));
+    pub fn capped(&self, mut offerings: Vec<Offering>) -> Vec<Offering> {
+        for offering in &mut offerings {
+            if let Some(&offering_cap) = self.caps.get(offering.id.as_str()) {
+                offering.max = offering.max.min(offering_cap.max(offering.min));
+            }
+            if let Some(&pool_cap) = self.caps.get(offering.pool.name.as_str()) {
+                let pool_cap = pool_cap.max(offering.min).max(offering.pool.min);
+                offering.max = offering.max.min(pool_cap);
+                offering.pool_mut().max = offering.pool.max.map(|max| max.min(pool_cap));
+            }
         }
-        if let Some(&pool_cap) = self.caps.get(offering.pool.name.as_str()) {
-            let pool_cap = pool_cap.max(offering.min).max(offering.pool.min);
-            capped.max = capped.max.min(pool_cap);
-            capped.pool_mut().max = offering.pool.max.map(|max| max.min(pool_cap));
-        }
-        capped
+        offerings
     }
 }
 

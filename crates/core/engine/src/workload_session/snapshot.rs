@@ -52,8 +52,7 @@ impl WorkloadSession {
 
         // The shortlist depends on the rest of the snapshot, so the offerings are filled in last.
         if let Some(offerings) = self.shortlist.update(&snapshot) {
-            self.setup.offerings =
-                offerings.iter().map(|offering| self.memory.overrides.capped(offering)).collect();
+            self.setup.offerings = self.memory.overrides.capped(offerings);
         }
         snapshot.offerings = self.setup.policy.offerings_at(&self.setup.offerings, now);
 

@@ -83,7 +83,7 @@ impl Shortlist {
     /// find theirs. Its representative comes first, and has the pool's present settings.
     pub fn reset(&mut self) -> Vec<Offering> {
         self.needs = None;
-        let mut offerings = Vec::new();
+        let mut offerings = Vec::with_capacity(self.len_max());
         for configured in &self.configured {
             offerings.push(configured.clone());
             if let Some(pool) = self.represented_pool(configured) {
@@ -120,7 +120,7 @@ impl Shortlist {
         }
 
         // A representative is alone in its pool, so it is never dominated.
-        let mut offerings = Vec::new();
+        let mut offerings = Vec::with_capacity(self.len_max());
         for offering in narrow_catalogue(&self.configured, &needs, snapshot) {
             match self.represented_pool(&offering) {
                 Some(pool) => offerings.extend_from_slice(&pool.offerings),
@@ -147,6 +147,11 @@ impl Shortlist {
             Some(pool) => Cow::Owned(pool.source.offerings()),
             None => Cow::Borrowed(&self.configured),
         }
+    }
+
+    /// The most offerings that a result can have. A list that grew by doubling would take up to twice the memory.
+    fn len_max(&self) -> usize {
+        self.configured.len() + self.pools.values().map(|pool| pool.offerings.len()).sum::<usize>()
     }
 
     fn represented_pool(&self, offering: &Offering) -> Option<&PoolShortlist> {

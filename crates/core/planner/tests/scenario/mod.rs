@@ -90,8 +90,7 @@ pub(crate) fn after(text: &str, actions: &[Action]) -> Result<Plan, &'static str
         let plan = status(&snapshot).plan_action(action)?;
         simulate::apply(&mut snapshot, &plan);
     }
-    snapshot.offerings =
-        snapshot.offerings.iter().map(|offering| snapshot.memory.overrides.capped(offering)).collect();
+    snapshot.offerings = snapshot.memory.overrides.capped(snapshot.offerings.clone());
     Ok(planned(&snapshot))
 }
 
