@@ -24,8 +24,8 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// most.
 const PAUSE_FACTOR: u32 = 20;
 
-/// Starts a task that previews the handover for the newest snapshot of each such workload. Dropping the result stops the
-/// task.
+/// Starts a task that previews the handover for the newest snapshot of each such workload. Dropping the result stops
+/// the task.
 pub(crate) fn spawn_previewer(status: Arc<StatusStore>) -> JoinSet<()> {
     let mut task = JoinSet::new();
     task.spawn(async move {
@@ -57,7 +57,8 @@ async fn preview_workload(status: &StatusStore, snapshot: Arc<Snapshot>) {
     status.record_previews(&workload, previews.unwrap_or_default());
 }
 
-/// What would become of the nodes of Karpenter's NodePools for which Ostler has a pool. `None` if the cluster is not observed.
+/// What would become of the nodes of Karpenter's NodePools for which Ostler has a pool. `None` if the cluster is
+/// not observed.
 fn preview_all_node_pools(
     snapshot: &Snapshot,
     config: &Configuration,
