@@ -6,6 +6,7 @@
 //! An [`Offering`] is one kind of machine that Ostler can launch. A [`Shape`] is the resources and label selectors of
 //! one task or bundle.
 
+mod bundles;
 mod faults;
 mod hybrid;
 mod membership;
