@@ -1,4 +1,4 @@
-# Long tasks that arrive just before the drain should finish, despite `drain_grace` and restarts.
+# Long tasks that run on closed nodes should finish, despite `drain_grace` and restarts.
 end: 50min
 providers:
   cloud: {boots: 90s, stops: 60s}

@@ -1,4 +1,4 @@
-# Nodes with long tasks should not be drained, so that the next peak can use their free CPUs.
+# Nodes with long tasks should be reopened, so that the next peak can use their free CPUs.
 end: 1h
 providers:
   cloud: {boots: 90s, stops: 60s}

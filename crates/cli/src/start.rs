@@ -16,6 +16,7 @@ use crate::exit::{CliError, Exit, print_stderr};
 use crate::output::Output;
 use crate::owner::{self, Claimant};
 use crate::processes::{POLL_INTERVAL, Process, detached, lock_holder};
+use crate::runtime::build_runtime;
 use clap::Args;
 use monitor::Monitor;
 use ostler_config::{Configuration, Overrides, ProviderConfig, WorkloadConfig, WorkloadKind};
@@ -158,6 +159,14 @@ pub(crate) fn stop(args: &StopArgs, out: &mut Output) -> Result<Exit, CliError> 
         return Ok(Exit::Success);
     }
     restart_saved_monitor(args, &configuration, out)?;
+
+    // Ostler reopens its closed Ray nodes as it exits, unless it has crashed.
+    let reopened = build_runtime()?
+        .block_on(ostler_daemon::reopen_ray_nodes(&configuration))
+        .map_err(CliError::daemon)?;
+    if reopened > 0 {
+        out.line(&format!("reopened closed Ray nodes: {reopened}"))?;
+    }
     Ok(Exit::Success)
 }
 

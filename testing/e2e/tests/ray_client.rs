@@ -432,7 +432,9 @@ async fn a_node_with_a_new_actor_or_bundle_is_not_drained_by_choice() {
         let _actor = occupy(&cluster, "c-1");
         let _group = reserve(&cluster, "c-2");
         let drain = async |id, cause| {
-            let request = DrainRequest { cause, message: "too many".into(), deadline: None };
+            // With a deadline, Ray itself would accept the drain of a busy node.
+            let deadline = Some(Timestamp(u64::MAX));
+            let request = DrainRequest { cause, message: "too many".into(), deadline };
             ray.drain(id, &request).await.expect("an answer")
         };
         let renewal = DrainCause::Renewal { drain_first: false };

@@ -106,6 +106,7 @@ fn up(instance: &case::Instance, node: &case::RayNode) -> RunningNode {
         unused: Millis(u64::try_from(node.idle_duration_ms).unwrap_or(0)),
         busy: node.idle_duration_ms == 0,
         stateful: false,
+        closed: false,
     }
 }
 

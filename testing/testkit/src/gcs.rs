@@ -7,6 +7,7 @@ use ostler_workload_ray::proto::autoscaler::{
     GetClusterResourceStateReply, GetClusterResourceStateRequest, GetClusterStatusReply,
     GetClusterStatusRequest, NodeState, NodeStatus, ReportAutoscalingStateReply,
     ReportAutoscalingStateRequest, ReportClusterConfigReply, ReportClusterConfigRequest,
+    ResizeRayletResourceInstancesReply, ResizeRayletResourceInstancesRequest,
 };
 use ostler_workload_ray::proto::gcs::{
     CheckAliveReply, CheckAliveRequest, GcsNodeInfo, GcsPublishReply, GcsPublishRequest, GcsStatus,
@@ -39,6 +40,8 @@ pub struct Script {
     pub token: Option<String>,
     /// The state; its version rises with each look.
     pub state: ClusterResourceState,
+    /// The CPUs that workers have registered with, by node id. `GetAllNodeInfo` lists only these workers.
+    pub registered_cpus: BTreeMap<Vec<u8>, f64>,
     /// What a node becomes when a drain of it is accepted.
     pub drained: NodeStatus,
     /// Every call fails as if the server were on its way up.
@@ -69,6 +72,7 @@ impl Default for Script {
             cluster_config: ClusterConfig::default(),
             token: None,
             state: ClusterResourceState { cluster_session_name: session, ..Default::default() },
+            registered_cpus: BTreeMap::new(),
             drained: NodeStatus::Dead,
             unavailable: false,
             delay: Duration::ZERO,
@@ -275,6 +279,22 @@ impl Script {
         }
     }
 
+    /// Resizes a live node, but not below what is in use. Returns its totals, or `None` if there is no such node.
+    pub fn resize(&mut self, id: &[u8], targets: &BTreeMap<String, f64>) -> Option<BTreeMap<String, f64>> {
+        let mut nodes = self.state.node_states.iter_mut();
+        let node = nodes.find(|node| node.node_id == id && node.status() != NodeStatus::Dead)?;
+        for (name, target) in targets {
+            let total = node.total_resources.entry(name.clone()).or_default();
+            let available = node.available_resources.entry(name.clone()).or_default();
+            let change = (target - *total).max(-*available);
+            *total += change;
+            *available += change;
+        }
+        node.total_resources.retain(|_, amount| *amount > 0.0);
+        node.available_resources.retain(|_, amount| *amount > 0.0);
+        Some(node.total_resources.clone())
+    }
+
     fn keep(&mut self, report: AutoscalingState) {
         if report.autoscaler_state_version >= self.report.autoscaler_state_version {
             self.report = report;
@@ -329,6 +349,17 @@ impl autoscaler_service::AutoscalerStateService for Shared {
     ) -> Result<Response<DrainNodeReply>, Status> {
         self.answer("DrainNode", |script| script.drain(request.into_inner())).await
     }
+    async fn resize_raylet_resource_instances(
+        &self,
+        request: Request<ResizeRayletResourceInstancesRequest>,
+    ) -> Result<Response<ResizeRayletResourceInstancesReply>, Status> {
+        let ResizeRayletResourceInstancesRequest { node_id, resources } = request.into_inner();
+        let totals = self
+            .answer("ResizeRayletResourceInstances", |script| script.resize(&node_id, &resources))
+            .await?;
+        let total_resources = totals.into_inner().ok_or_else(|| Status::aborted("NotFound"))?;
+        Ok(Response::new(ResizeRayletResourceInstancesReply { total_resources }))
+    }
 }
 
 #[tonic::async_trait]
@@ -351,7 +382,14 @@ impl node_service::NodeInfoGcsService for Shared {
                 is_head_node: true,
                 ..GcsNodeInfo::default()
             };
-            GetAllNodeInfoReply { status: None, node_info_list: heads.map(info).collect() }
+            // No raylet listens at a worker's address.
+            let workers = script.registered_cpus.iter().map(|(id, &cpus)| GcsNodeInfo {
+                node_id: id.clone(),
+                node_manager_address: "127.0.0.1".into(),
+                resources_total: [("CPU".to_owned(), cpus)].into(),
+                ..GcsNodeInfo::default()
+            });
+            GetAllNodeInfoReply { status: None, node_info_list: heads.map(info).chain(workers).collect() }
         })
         .await
     }

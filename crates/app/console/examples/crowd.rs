@@ -45,6 +45,7 @@ impl LargeCluster {
             activity: Vec::new(),
             is_stateful: false,
             only_tasks: None,
+            closing: None,
         }
     }
 }
@@ -98,6 +99,7 @@ impl ReadModel for LargeCluster {
         let nodes = (0..MACHINES).filter(|&n| !is_booting(n)).map(|n| self.node(n));
         let report = Report {
             emptying_order: Vec::new(),
+            closed_nodes: Vec::new(),
             unneeded_launches: Vec::new(),
             unowned: Vec::new(),
             held: Vec::new(),

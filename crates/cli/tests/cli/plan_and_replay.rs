@@ -41,6 +41,7 @@ fn head() -> Node {
         activity: Vec::new(),
         is_stateful: false,
         only_tasks: None,
+        closing: None,
     }
 }
 

@@ -218,6 +218,7 @@ fn ray(used: i64, waiting: u64) -> WorkloadState {
         activity: Vec::new(),
         is_stateful: false,
         only_tasks: None,
+        closing: None,
     };
     let mut state = WorkloadState { nodes: vec![worker].into(), ..WorkloadState::default() };
     let shape = Shape { resources: cpus(1), selectors: Vec::new() };

@@ -41,6 +41,32 @@ pub struct Node {
     /// only if `consolidate` is enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub only_tasks: Option<RunningTasks>,
+    /// Set if Ostler has closed this Ray worker, or could. It cannot if Ray is too old, or somebody else has resized the
+    /// node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub closing: Option<Closing>,
+}
+
+/// What decides whether a Ray node is closed or reopened. A closed node is resized to the CPUs that it has in use, so
+/// that it takes no new work. Its [`Node::total`] and [`Node::available`] are nevertheless those of the open node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Closing {
+    pub state: ClosingState,
+    /// Whether the node stores objects, or has a worker that owns objects, actors or tasks. They would be lost with it.
+    pub holds_results: bool,
+    /// For each resource, the largest amount that one task or bundle on the node uses. `None` if that is unknown, or if
+    /// the node has work that is not expected to end: a driver, or an actor outside a placement group.
+    pub largest_work: Option<Resources>,
+}
+
+/// Whether a Ray node takes new work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ClosingState {
+    Open,
+    Closed,
+    /// The node is open, but was closed until a few seconds ago.
+    Reopened,
 }
 
 /// A summary of the tasks on a Ray node.
@@ -82,6 +108,16 @@ pub enum NodeStatus {
 }
 
 impl Node {
+    /// Whether this is a Ray node that Ostler has closed to new work.
+    pub fn is_closed(&self) -> bool {
+        self.closing.as_ref().is_some_and(|closing| closing.state == ClosingState::Closed)
+    }
+
+    /// Whether this Ray node is known to store objects, or to have a worker that owns objects, actors or tasks.
+    pub fn holds_results(&self) -> bool {
+        self.closing.as_ref().is_some_and(|closing| closing.holds_results)
+    }
+
     /// Whether the node has the label `ostler.dev/keep=true`, with which users protect it from scale-down.
     pub fn is_marked_keep(&self) -> bool {
         self.labels.get("ostler.dev/keep").is_some_and(|value| &**value == "true")

@@ -130,7 +130,7 @@ pub struct RayPolicy {
     /// unless the user has configured `pending_idle_timeout`.
     #[serde(rename = "gives_up_unneeded", default, skip_serializing_if = "core::ops::Not::not")]
     pub removes_unneeded_on_join: bool,
-    /// Whether to drain busy nodes whose tasks fit elsewhere.
+    /// Whether to close the nodes whose load fits elsewhere, so that they become idle.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub consolidate: bool,
     /// Whether machines with GPUs are the last choice for demand that requests no GPU.
@@ -311,7 +311,7 @@ impl Policy {
         self.ray().is_some_and(|ray| ray.scoring == Scoring::RayExact)
     }
 
-    /// Whether this is a Ray cluster whose busy nodes may be drained to save money.
+    /// Whether this is a Ray cluster whose underused nodes are closed to save money.
     pub fn consolidates_tasks(&self) -> bool {
         self.ray().is_some_and(|ray| ray.consolidate && ray.scoring == Scoring::Ray)
     }

@@ -289,6 +289,7 @@ fn node(n: usize, is_dead: bool, resources: &Resources) -> Node {
         activity: Vec::new(),
         is_stateful: false,
         only_tasks: None,
+        closing: None,
     }
 }
 

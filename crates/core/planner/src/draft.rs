@@ -28,7 +28,9 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::cell::OnceCell;
 use ostler_lifecycle::{Event, Instance};
-use ostler_model::{CloudId, InstanceId, Node, NodeId, Offering, OfferingId, Pools, ProviderId, Timestamp};
+use ostler_model::{
+    CloudId, InstanceId, Node, NodeId, Offering, OfferingId, Pools, ProviderId, RemovalCause, Timestamp,
+};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::overspend::Overspend;
 use ostler_scaling::kubernetes::types::{CloseReason, RemovalWait};
@@ -67,6 +69,8 @@ pub(crate) struct Draft<'a> {
     pub(crate) has_displaced_work: bool,
     /// The machines that an operator has asked to drain, and whose pods wait for new nodes to start.
     pub(crate) awaiting_launches: BTreeSet<Serial>,
+    /// The Ray nodes that this plan wants removed, and that are closed until they are idle. Each has the removal's cause.
+    pub(crate) leaving: BTreeMap<Serial, RemovalCause>,
     /// Queued launches that must wait, because their pods can only run together with pods that need an offering which
     /// the provider has refused. A single launch (the *probe*) first tests that offering.
     pub(crate) blocked_by_probe: BTreeSet<Serial>,
@@ -122,6 +126,7 @@ impl<'a> Draft<'a> {
                 .without_unsafe_removal_requests(nodes),
             has_displaced_work: false,
             awaiting_launches: BTreeSet::new(),
+            leaving: BTreeMap::new(),
             blocked_by_probe: BTreeSet::new(),
             expensive_fallback: None,
             unknown_status_nodes: BTreeSet::new(),

@@ -22,6 +22,7 @@ use crate::evidence::ownership;
 use crate::kubernetes;
 use crate::memory::former_offerings;
 use crate::memory::{KubeMemory, Memory};
+use crate::ray::closing;
 use crate::ray::sizes::MeasuredSizes;
 use crate::reason::Reason;
 use crate::report::Report;
@@ -255,6 +256,7 @@ fn reconcile(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestam
     recheck::retry_cheapest_offering(draft);
     steps::drain_reclaimed_machines(draft, observed_at);
     steps::start_installs(draft);
+    closing::close_nodes(draft, state);
 
     // Report the result.
     steps::report_shadow_decisions(draft);

@@ -278,7 +278,8 @@ fn idle_times(nodes: &[Node]) -> BTreeMap<&str, Option<Millis>> {
     let mut times = BTreeMap::new();
     for node in nodes.iter().filter(|node| node.status != NodeStatus::Dead) {
         let Some(pod) = &node.cloud else { continue };
-        let idle_for = if node.status == NodeStatus::Idle { Some(node.idle) } else { None };
+        let idle_for =
+            if node.status == NodeStatus::Idle && !node.holds_results() { Some(node.idle) } else { None };
 
         // If a pod has several nodes, the busiest one counts. `None` sorts before any duration.
         let shortest = times.entry(pod.as_str()).or_insert(idle_for);

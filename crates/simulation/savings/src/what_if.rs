@@ -230,6 +230,7 @@ impl WhatIfCluster {
                 activity: Vec::new(),
                 is_stateful: false,
                 only_tasks: None,
+                closing: None,
             });
         let state = WorkloadState {
             nodes: Arc::new(nodes.collect()),

@@ -235,5 +235,6 @@ fn to_node(machine: &CloudInstance, draining: &BTreeSet<NodeId>) -> Node {
         activity: Vec::new(),
         is_stateful: false,
         only_tasks: None,
+        closing: None,
     }
 }

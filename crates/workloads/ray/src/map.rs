@@ -103,13 +103,19 @@ fn convert_node(node: ray::NodeState) -> Result<Node, String> {
     // The label appears immediately and the resources up to a second later, but Ray has deprecated the label.
     let has_bundles = node.dynamic_labels.keys().any(|key| key.starts_with(GROUP_LABEL_PREFIX))
         || total.0.keys().any(|name| name.starts_with(BUNDLE_RESOURCE_PREFIX));
+    // A resize makes a raylet forget that bundles reserve its CPUs, so it calls itself idle while they run nothing.
+    let (status, idle) = match convert_status(node.status) {
+        NodeStatus::Idle if has_bundles => (NodeStatus::Running, Millis(0)),
+        status => (status, Millis(node.idle_duration_ms.try_into().unwrap_or(0))),
+    };
     Ok(Node {
         id: NodeId::new(id),
         head: total.0.contains_key(HEAD_RESOURCE),
         is_stateful: has_bundles,
         only_tasks: None,
-        status: convert_status(node.status),
-        idle: Millis(node.idle_duration_ms.try_into().unwrap_or(0)),
+        closing: None,
+        status,
+        idle,
         total,
         available,
         labels: convert_labels(node.labels.into_iter().chain(node.dynamic_labels)),

@@ -3,10 +3,12 @@
 
 use crate::actors::{self, ActorCache};
 use crate::auth::Credentials;
+use crate::closer::idle_times::IdleTimes;
+use crate::closer::{self, Closer, ObservedCluster};
 use crate::cluster_config::cluster_config;
 use crate::config::{Config, MESSAGE_BYTES_MAX};
 use crate::connection::{GcsConnection, Session, missing_field_error};
-use crate::error::permanent;
+use crate::error::{permanent, timed_out};
 use crate::events;
 use crate::gate::DrainGate;
 use crate::handshake;
@@ -18,23 +20,22 @@ use crate::proto::autoscaler::{
     DrainNodeReason, DrainNodeReply, DrainNodeRequest, GetClusterResourceStateRequest,
     ReportAutoscalingStateRequest, ReportClusterConfigRequest,
 };
-use crate::raylets;
+use crate::raylets::{self, Raylets};
 use crate::report::autoscaling_state;
 use crate::task_scanner::TaskScanner;
 use crate::transport::Transport;
 use async_trait::async_trait;
 use ostler_model::location::Head;
 use ostler_model::{Node, NodeId, Resources, Timestamp, WorkloadState};
-use ostler_workload::{
-    Capabilities, DrainCause, DrainRequest, DrainResponse, StatusUpdate, Workload, WorkloadError,
-};
+use ostler_workload::{Capabilities, DrainRequest, DrainResponse, StatusUpdate, Workload, WorkloadError};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use tokio::time::Instant;
 
-/// A client that observes a Ray cluster, drains its nodes, and reports Ostler's status to it.
+/// A client that observes a Ray cluster, closes and drains its nodes, and reports Ostler's status to it.
 #[derive(Debug)]
 pub struct RayWorkload {
     connection: GcsConnection,
@@ -49,30 +50,40 @@ pub struct RayWorkload {
     former_head: Mutex<Option<String>>,
     /// The authentication variables for new workers, as of the last observation.
     credentials: Mutex<Credentials>,
-    /// Set if Ray is newer than any version that Ostler was tested with.
-    version_warning: Mutex<Option<String>>,
+    /// The warnings of the last observation, such as that Ray is newer than any version that Ostler was tested with.
+    warnings: Mutex<Vec<String>>,
     other_autoscalers: tokio::sync::Mutex<AutoscalerDetector>,
     actors: tokio::sync::Mutex<ActorCache>,
     /// Rechecks a node for actors and placement group bundles just before a voluntary drain.
     gate: DrainGate,
-    /// Finds the nodes that run nothing but tasks. `None` unless consolidation is enabled.
+    /// The raylets of the live workers. Empty unless this version of Ray supports closing.
+    raylets: Mutex<Arc<Raylets>>,
+    /// Whether the setting `consolidate` was on in the last status update.
+    consolidates: AtomicBool,
+    /// Finds out what runs on each node. `None` unless consolidation is enabled, or a node is closed.
     task_scanner: Mutex<Option<TaskScanner>>,
+    closer: Closer,
+    idle_times: Mutex<IdleTimes>,
 }
 
 impl RayWorkload {
     /// Creates a client for the configured GCS. It connects on the first call.
     pub fn new(config: Config) -> Self {
         Self {
+            closer: Closer::new(config.clone()),
             connection: GcsConnection::new(config),
             last_generation: AtomicU64::new(0),
             head_address: Mutex::default(),
             session_name: Mutex::default(),
             former_head: Mutex::default(),
             credentials: Mutex::default(),
-            version_warning: Mutex::default(),
+            warnings: Mutex::default(),
             other_autoscalers: Default::default(),
             actors: Default::default(),
             gate: DrainGate::default(),
+            raylets: Mutex::default(),
+            idle_times: Mutex::default(),
+            consolidates: AtomicBool::new(false),
             task_scanner: Mutex::default(),
         }
     }
@@ -80,6 +91,12 @@ impl RayWorkload {
     /// The cluster's Ray version, such as `2.60.0`.
     pub async fn ray_version(&self) -> Result<String, WorkloadError> {
         self.connection.session().await.map(|session| session.gcs.ray_version.clone())
+    }
+
+    /// Reopens all nodes that Ostler has closed, even in another process.
+    pub async fn reopen_nodes(&self) -> Result<(), WorkloadError> {
+        self.observe().await?;
+        self.closer.reopen_all().await
     }
 
     async fn cluster_state(&self) -> Result<WorkloadState, WorkloadError> {
@@ -106,23 +123,78 @@ impl RayWorkload {
     async fn reason_not_to_drain(
         &self,
         node: &NodeId,
-        cause: DrainCause,
+        request: &DrainRequest,
     ) -> Result<Option<&'static str>, WorkloadError> {
-        // Ray checks the drains of idle nodes, and mandatory drains go ahead regardless.
-        if cause.must_be_empty() || !cause.motive().is_discretionary() {
+        // Unless Ostler closes nodes, an idle one is left to Ray's check, as under Ray's own autoscaler. Mandatory drains
+        // go ahead regardless.
+        // Before the first status update, as after a restart, it is not known yet whether Ostler closes nodes.
+        let raylet = self.raylets.lock().get(node).cloned();
+        let may_close_nodes = self.task_scanner.lock().is_some()
+            || (raylet.is_some() && self.last_generation.load(Ordering::Relaxed) == 0);
+        let is_left_to_ray = request.cause.must_be_empty() && !may_close_nodes;
+        let is_voluntary = request.needs_idle_ray_node() || request.cause.motive().is_discretionary();
+        if is_left_to_ray || !is_voluntary {
             return Ok(None);
         }
         if self.gate.rejects(node, self.current_nodes()).await? {
             return Ok(Some("it has actors or bundles of a placement group"));
         }
 
-        // Consolidation (`Saving`) must not lose objects or drivers either, and only the raylet knows about those.
-        if cause != DrainCause::Saving {
+        // Only the raylet knows about owners. A busy node could get a new one at any time, so asking would prove nothing.
+        let Some(raylet) = raylet else { return Ok(None) };
+        if !request.needs_idle_ray_node() {
             return Ok(None);
         }
-
         let session = self.connection.session().await?;
-        Ok(raylets::reason_not_to_drain(self.connection.config(), &session.gcs_client, node).await)
+        let workers =
+            raylets::fetch_worker_stats(self.connection.config(), &session.gcs_client, raylet.address);
+        if let Some(workers) = workers.await {
+            return Ok(raylets::describe_owners(&workers));
+        }
+
+        // A raylet that Ostler cannot reach at all must not keep its machine forever.
+        let has_answered_before =
+            self.task_scanner.lock().as_ref().is_some_and(|scanner| scanner.has_sample(node));
+        Ok(has_answered_before.then_some(raylets::NO_RESPONSE_REASON))
+    }
+
+    /// Adds to the state which nodes are closed or could be, and what runs on them.
+    async fn observe_closing(
+        &self,
+        session: &Session,
+        state: &mut WorkloadState,
+    ) -> Result<(), WorkloadError> {
+        let config = self.connection.config();
+        let gcs_client = &session.gcs_client;
+        let nodes = Arc::make_mut(&mut state.nodes).as_mut_slice();
+
+        // A record is written before its node is resized, so reading the records after the nodes misses none.
+        let load = tokio::time::timeout(config.call_timeout, closer::records::load(config, gcs_client)).await;
+        let records =
+            load.map_err(|_| timed_out(&config.address, "InternalKVGet", config.call_timeout))??;
+        if !config.access.may_write() {
+            closer::annotate_nodes(&records, &Raylets::new(), nodes);
+            return Ok(());
+        }
+
+        let known = self.raylets.lock().clone();
+        let raylets = raylets::update(&known, gcs_client, nodes).await;
+        self.raylets.lock().clone_from(&raylets);
+        closer::annotate_nodes(&records, &raylets, nodes);
+        self.idle_times.lock().correct(&records, nodes, Instant::now());
+        if let Some(scanner) = self.task_scanner.lock().as_mut() {
+            scanner.continue_scanning(config, gcs_client, &raylets);
+            scanner.annotate_nodes(nodes, self.consolidates.load(Ordering::Relaxed));
+        }
+
+        self.closer.update_cluster(ObservedCluster {
+            at: Instant::now(),
+            gcs_client: gcs_client.clone(),
+            raylets,
+            has_records: !records.is_empty(),
+            has_other_autoscaler: state.other_autoscaler.as_ref().is_some_and(|other| other.launches),
+        });
+        Ok(())
     }
 
     /// Returns the head's location from the handshake, or queries the GCS if no head had registered by then.
@@ -177,16 +249,22 @@ impl RayWorkload {
         }
     }
 
-    /// Stores the warning about an untested Ray version, and logs it if it is new.
-    fn update_version_warning(&self, version: &str) {
-        let warning = handshake::version_warning(version);
-        let mut stored = self.version_warning.lock();
-        if *stored != warning
-            && let Some(message) = &warning
-        {
-            tracing::warn!("{message}");
+    /// Stores the warnings about Ray's version and about closed nodes, and logs those that are new.
+    fn update_warnings(&self, version: &str, nodes: &[Node]) {
+        let mut warnings = Vec::from_iter(handshake::version_warning(version));
+        if self.consolidates.load(Ordering::Relaxed) && !raylets::supports_closing(version) {
+            warnings.push(raylets::unsupported_version_warning(version));
         }
-        *stored = warning;
+        if !self.connection.config().access.may_write() && nodes.iter().any(Node::is_closed) {
+            let warning = "another Ostler has closed nodes. If it no longer runs, reopen them: see docs/reference/ray.md";
+            warnings.push(format!("{warning} [ray.closed]"));
+        }
+
+        let mut stored = self.warnings.lock();
+        for warning in warnings.iter().filter(|warning| !stored.contains(warning)) {
+            tracing::warn!("{warning}");
+        }
+        *stored = warnings;
     }
 
     /// Writes the scaling events to Ray's event log, and publishes them to drivers.
@@ -229,14 +307,10 @@ impl Workload for RayWorkload {
 
         let session = self.connection.session().await?;
         self.credentials.lock().clone_from(&session.credentials);
-        self.update_version_warning(&session.gcs.ray_version);
 
         // The cluster state does not show what would be lost with a node, so add that from other sources.
         let nodes = Arc::make_mut(&mut state.nodes).as_mut_slice();
         self.actors.lock().await.mark_stateful_nodes(&session.gcs_client, nodes).await;
-        if let Some(scanner) = self.task_scanner.lock().as_mut() {
-            scanner.annotate_nodes(self.connection.config(), &session, nodes);
-        }
 
         // Detecting other autoscalers writes a lease to the GCS, so a read-only client skips it.
         if let Some(owner) = &self.connection.config().owner
@@ -245,6 +319,11 @@ impl Workload for RayWorkload {
             let mut detector = self.other_autoscalers.lock().await;
             state.other_autoscaler = detector.detect(self.connection.config(), owner, &session, &state).await;
         }
+
+        if raylets::supports_closing(&session.gcs.ray_version) {
+            self.observe_closing(&session, &mut state).await?;
+        }
+        self.update_warnings(&session.gcs.ray_version, &state.nodes);
 
         if let Some(head) = state.nodes.iter().find(|node| node.head && node.status.is_up())
             && !head.address.is_empty()
@@ -265,7 +344,7 @@ impl Workload for RayWorkload {
     /// autoscaler removes busy nodes through another method, which kills their work immediately.
     async fn drain(&self, node: &NodeId, request: &DrainRequest) -> Result<DrainResponse, WorkloadError> {
         let message = drain_request(node, request)?;
-        if let Some(reason) = self.reason_not_to_drain(node, request.cause).await? {
+        if let Some(reason) = self.reason_not_to_drain(node, request).await? {
             return Ok(DrainResponse::Rejected(reason.to_owned()));
         }
 
@@ -304,7 +383,9 @@ impl Workload for RayWorkload {
     async fn publish(&self, status: &StatusUpdate) -> Result<(), WorkloadError> {
         // The update also configures what later observations must look for.
         self.former_head.lock().clone_from(&status.former_head);
-        self.set_task_scanner_enabled(status.consolidates_tasks);
+        self.consolidates.store(status.consolidates_tasks, Ordering::Relaxed);
+        self.set_task_scanner_enabled(status.consolidates_tasks || !status.closed_nodes.is_empty());
+        self.closer.set_closed(&status.closed_nodes);
         if status.generation < self.last_generation.fetch_max(status.generation, Ordering::Relaxed) {
             return Ok(());
         }
@@ -314,15 +395,20 @@ impl Workload for RayWorkload {
         self.publish_events(status).await
     }
 
-    /// Withdraws the reported maximum size, because the next autoscaler may have other limits.
+    /// Reopens the closed nodes. Also withdraws the reported maximum size, because the next autoscaler may have other
+    /// limits.
     async fn shut_down(&self) {
-        if self.last_generation.load(Ordering::Relaxed) > 0 {
-            self.report_max_resources(None).await;
+        if self.last_generation.load(Ordering::Relaxed) == 0 {
+            return;
         }
+        if let Err(error) = self.closer.reopen_all().await {
+            tracing::warn!(%error, "closed nodes may stay closed, see docs/reference/ray.md");
+        }
+        self.report_max_resources(None).await;
     }
 
     fn warnings(&self) -> Vec<String> {
-        self.version_warning.lock().iter().cloned().collect()
+        self.warnings.lock().clone()
     }
 }
 
@@ -330,11 +416,10 @@ impl Workload for RayWorkload {
 fn drain_request(node: &NodeId, request: &DrainRequest) -> Result<DrainNodeRequest, WorkloadError> {
     let invalid_id =
         || permanent("ray.node_id", format!("{node} is not the id of a Ray node: it is not hex"));
-    let reason = match request.cause {
-        DrainCause::Idle { .. } => DrainNodeReason::IdleTermination,
-        DrainCause::Preemption | DrainCause::Saving | DrainCause::Renewal { .. } | DrainCause::Reclaimed => {
-            DrainNodeReason::Preemption
-        }
+    let reason = if request.needs_idle_ray_node() {
+        DrainNodeReason::IdleTermination
+    } else {
+        DrainNodeReason::Preemption
     };
     Ok(DrainNodeRequest {
         node_id: decode_hex(node.as_str()).filter(|bytes| !bytes.is_empty()).ok_or_else(invalid_id)?,

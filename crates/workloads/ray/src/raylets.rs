@@ -1,4 +1,4 @@
-//! Queries raylets about their worker processes, to find out whether consolidating a node would lose state.
+//! Queries raylets about their worker processes, to find out whether removing a node would lose state.
 //!
 //! A Ray object is lost when the worker that owns it exits, wherever the object is stored. The GCS does not track
 //! owners, so only the raylets can answer this.
@@ -11,8 +11,9 @@ use crate::proto::gcs::node_info_gcs_service_client::NodeInfoGcsServiceClient;
 use crate::proto::gcs::node_manager_service_client::NodeManagerServiceClient;
 use crate::proto::gcs::{CoreWorkerStats, GcsNodeInfo, GetAllNodeInfoRequest, GetNodeStatsRequest};
 use crate::transport::Transport;
-use ostler_model::NodeId;
+use ostler_model::{Node, NodeId, NodeStatus, Quantity};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -21,26 +22,74 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) const NODE_ALIVE: i32 = 0;
 /// The value of `CoreWorkerStats::worker_type` for a driver.
 const WORKER_TYPE_DRIVER: i32 = 1;
+/// Part of the name of each resource that Ray derives from a bundle: `CPU_group_INDEX_ID` for one bundle, and
+/// `CPU_group_ID` for all bundles of the group on the node.
+pub(crate) const GROUP_RESOURCE_INFIX: &str = "_group_";
 
 /// The reason to keep a node whose raylet could not be queried.
 pub(crate) const NO_RESPONSE_REASON: &str = "its raylet does not say what its workers hold";
 
-/// Whether the `GetNodeStats` reply of this Ray version can be trusted. Ray has renumbered its fields before, and
-/// misreading them could lose work.
-pub(crate) fn is_supported_version(ray_version: &str) -> bool {
-    parse_version(ray_version).is_some_and(|found| ((2, 50)..=NEWEST_TESTED_VERSION).contains(&found))
+/// The major and minor number of the first Ray that can resize a node.
+const FIRST_VERSION_WITH_RESIZE: (u32, u32) = (2, 55);
+
+/// Whether Ostler can close nodes in this Ray version. An untested one does not count, because Ray has renumbered the
+/// fields of `GetNodeStats` before, and misreading them could lose work.
+pub(crate) fn supports_closing(ray_version: &str) -> bool {
+    parse_version(ray_version)
+        .is_some_and(|found| (FIRST_VERSION_WITH_RESIZE..=NEWEST_TESTED_VERSION).contains(&found))
 }
 
-/// Fetches the raylet addresses of all live worker nodes. The result is empty if the call to the GCS fails.
-pub(crate) async fn fetch_addresses(gcs_client: &GcsClient) -> BTreeMap<NodeId, String> {
+/// The warning for a cluster in which the setting `consolidate` cannot work.
+pub(crate) fn unsupported_version_warning(ray_version: &str) -> String {
+    let ((first_major, first_minor), (last_major, last_minor)) =
+        (FIRST_VERSION_WITH_RESIZE, NEWEST_TESTED_VERSION);
+    format!(
+        "`consolidate` has no effect with Ray {ray_version}. It needs Ray {first_major}.{first_minor} to {last_major}.{last_minor} [ray.unsupported]"
+    )
+}
+
+/// A worker's raylet, as it has registered with the GCS.
+#[derive(Debug, Clone)]
+pub(crate) struct Raylet {
+    pub(crate) address: String,
+    /// The CPUs that the node started with.
+    pub(crate) cpus: Quantity,
+}
+
+pub(crate) type Raylets = BTreeMap<NodeId, Raylet>;
+
+/// Returns the raylets of the live workers among `nodes`. Registrations never change, so the GCS is asked only if a
+/// worker is not among the `known` ones. If that call fails, the new workers are left out.
+pub(crate) async fn update(known: &Raylets, gcs_client: &GcsClient, nodes: &[Node]) -> Arc<Raylets> {
+    let workers = nodes.iter().filter(|node| !node.head && node.status != NodeStatus::Dead);
+    let mut registered = Raylets::new();
+    if workers.clone().any(|node| !known.contains_key(&node.id)) {
+        registered = fetch_registered(gcs_client).await;
+    }
+
+    let mut raylets = Raylets::new();
+    for node in workers {
+        if let Some(raylet) = known.get(&node.id).or_else(|| registered.get(&node.id)) {
+            raylets.insert(node.id.clone(), raylet.clone());
+        }
+    }
+    Arc::new(raylets)
+}
+
+/// Fetches the raylets of all live nodes. The result is empty if the call to the GCS fails.
+async fn fetch_registered(gcs_client: &GcsClient) -> Raylets {
     let mut client = NodeInfoGcsServiceClient::new(gcs_client.channel.clone())
         .max_decoding_message_size(MESSAGE_BYTES_MAX);
     let call = client.get_all_node_info(gcs_client.request(GetAllNodeInfoRequest::default()));
-    let Ok(Ok(reply)) = timeout(CALL_TIMEOUT, call).await else { return BTreeMap::new() };
+    let Ok(Ok(reply)) = timeout(CALL_TIMEOUT, call).await else { return Raylets::new() };
 
-    let nodes = reply.into_inner().node_info_list;
-    let workers = nodes.iter().filter(|node| node.state == NODE_ALIVE && !node.is_head_node);
-    workers.map(|node| (NodeId::new(encode_hex(&node.node_id)), address(node))).collect()
+    let mut raylets = Raylets::new();
+    for node in reply.into_inner().node_info_list.iter().filter(|node| node.state == NODE_ALIVE) {
+        let cpus =
+            node.resources_total.get("CPU").copied().and_then(Quantity::from_f64).unwrap_or(Quantity::ZERO);
+        raylets.insert(NodeId::new(encode_hex(&node.node_id)), Raylet { address: address(node), cpus });
+    }
+    raylets
 }
 
 fn address(GcsNodeInfo { node_manager_address: host, node_manager_port: port, .. }: &GcsNodeInfo) -> String {
@@ -65,15 +114,27 @@ pub(crate) async fn fetch_worker_stats(
     workers.iter().all(|worker| !worker.worker_id.is_empty()).then_some(workers)
 }
 
-/// Describes state that would be lost with these workers even after their tasks have finished, if there is any.
-pub(crate) fn describe_state(workers: &[CoreWorkerStats]) -> Option<&'static str> {
+/// Describes work on these workers that is not expected to end, if there is any. An actor in a placement group is not
+/// such work, because it ends with its trial or training run.
+pub(crate) fn describe_lasting_work(workers: &[CoreWorkerStats]) -> Option<&'static str> {
     for worker in workers {
         if worker.worker_type == WORKER_TYPE_DRIVER {
             return Some("a driver runs on it");
         }
         // Ray's nil id consists of 0xff bytes.
-        if worker.actor_id.iter().any(|&byte| byte != u8::MAX) {
+        let is_actor = worker.actor_id.iter().any(|&byte| byte != u8::MAX);
+        if is_actor && !worker.used_resources.keys().any(|name| name.contains(GROUP_RESOURCE_INFIX)) {
             return Some("an actor runs on it");
+        }
+    }
+    None
+}
+
+/// Describes what would be lost with these workers even after their tasks have finished, if there is anything.
+pub(crate) fn describe_owners(workers: &[CoreWorkerStats]) -> Option<&'static str> {
+    for worker in workers {
+        if worker.worker_type == WORKER_TYPE_DRIVER {
+            return Some("a driver runs on it");
         }
         if worker.num_owned_actors > 0 {
             return Some("one of its workers owns an actor");
@@ -81,21 +142,9 @@ pub(crate) fn describe_state(workers: &[CoreWorkerStats]) -> Option<&'static str
         if worker.num_owned_objects > 0 {
             return Some("one of its workers owns objects");
         }
+        if worker.num_pending_tasks > 0 {
+            return Some("one of its workers has started a task that has not finished");
+        }
     }
     None
-}
-
-/// Queries a node's raylet, and returns the reason why the node must not be consolidated now, if there is one.
-pub(crate) async fn reason_not_to_drain(
-    config: &Config,
-    gcs_client: &GcsClient,
-    node: &NodeId,
-) -> Option<&'static str> {
-    let Some(address) = fetch_addresses(gcs_client).await.remove(node) else {
-        return Some(NO_RESPONSE_REASON);
-    };
-    let Some(workers) = fetch_worker_stats(config, gcs_client, address).await else {
-        return Some(NO_RESPONSE_REASON);
-    };
-    describe_state(&workers)
 }

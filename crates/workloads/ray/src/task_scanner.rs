@@ -1,11 +1,11 @@
-//! Finds the Ray nodes that run nothing but tasks, and how long those tasks have been running. The planner needs this
-//! to consolidate nodes. The raylets are scanned in the background, so that observations and launches do not wait.
+//! Finds out what runs on each Ray node, and what its workers own. The planner needs this to close and remove nodes.
+//! The raylets are scanned in the background, so that observations and launches do not wait.
 
 use crate::config::Config;
-use crate::connection::{GcsClient, Session};
+use crate::connection::GcsClient;
 use crate::proto::gcs::{CoreWorkerStats, ResourceAllocations};
-use crate::raylets;
-use ostler_model::{Millis, Node, NodeId, Quantity, Resources, RunningTasks};
+use crate::raylets::{self, GROUP_RESOURCE_INFIX, Raylets};
+use ostler_model::{Millis, Node, NodeId, NodeStatus, Quantity, Resources, RunningTasks};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,45 +40,59 @@ struct NodeSample {
     /// The estimated start of each running task. A task is identified by its worker's id and by the number of tasks
     /// that this worker has finished.
     task_starts: BTreeMap<(Vec<u8>, i64), Instant>,
-    /// The running tasks, or a description of other state that rules out consolidation.
-    tasks: Result<RunningTasks, &'static str>,
+    tasks: RunningTasks,
+    /// A description of work that is not expected to end.
+    lasting_work: Option<&'static str>,
+    /// A description of what the node's workers own.
+    owners: Option<&'static str>,
 }
 
 impl TaskScanner {
-    /// Sets `only_tasks` on the workers that run nothing but tasks. For the others, it adds the reason to `activity`,
-    /// which users see. Also starts the next scan if the previous one has finished.
-    pub(crate) fn annotate_nodes(&mut self, config: &Config, session: &Session, nodes: &mut [Node]) {
-        let is_supported = raylets::is_supported_version(&session.gcs.ray_version);
-        if is_supported && self.scan.as_ref().is_none_or(JoinHandle::is_finished) {
-            self.scan = Some(tokio::spawn(scan_raylets(
-                config.clone(),
-                session.gcs_client.clone(),
-                self.samples.clone(),
-            )));
+    /// Starts the next scan if the previous one has finished.
+    pub(crate) fn continue_scanning(
+        &mut self,
+        config: &Config,
+        gcs_client: &GcsClient,
+        raylets: &Arc<Raylets>,
+    ) {
+        if self.scan.as_ref().is_none_or(JoinHandle::is_finished) {
+            let scan =
+                scan_raylets(config.clone(), gcs_client.clone(), raylets.clone(), self.samples.clone());
+            self.scan = Some(tokio::spawn(scan));
         }
+    }
 
+    /// Whether the node's raylet has answered in one of the last scans.
+    pub(crate) fn has_sample(&self, node: &NodeId) -> bool {
+        self.samples.lock().contains_key(node)
+    }
+
+    /// Adds what the raylets have reported to the nodes that can be closed. Users see in a node's `activity` what keeps
+    /// it, and with `consolidates` also why it is not closed.
+    pub(crate) fn annotate_nodes(&self, nodes: &mut [Node], consolidates: bool) {
         let samples = self.samples.lock();
-        for node in nodes.iter_mut().filter(|node| node.status.is_up() && !node.head && !node.is_stateful) {
-            let tasks = if !is_supported {
-                Err("Ostler cannot tell what a node holds in this release of Ray")
-            } else if node.available.get(OBJECT_STORE) < node.total.get(OBJECT_STORE) {
-                Err("it stores objects")
-            } else {
-                samples.get(&node.id).map_or(Err(raylets::NO_RESPONSE_REASON), |sample| sample.tasks.clone())
+        for node in nodes.iter_mut().filter(|node| node.status.is_up() && !node.head) {
+            let obstacle = match samples.get(&node.id) {
+                _ if node.closing.is_none() => Some("it has no CPUs, or somebody else has resized it"),
+                Some(sample) => {
+                    sample.annotate(node);
+                    sample.lasting_work
+                }
+                None => Some(raylets::NO_RESPONSE_REASON),
             };
-            match tasks {
-                Ok(tasks) => node.only_tasks = Some(tasks),
-                Err(reason) => node.activity.push(format!("It is not consolidated, because {reason}.")),
+            if consolidates && let Some(obstacle) = obstacle {
+                node.activity.push(format!("It is not consolidated, because {obstacle}."));
             }
         }
     }
 }
 
 /// Samples every worker node once, and removes expired samples.
-async fn scan_raylets(config: Config, gcs_client: GcsClient, samples: Samples) {
+async fn scan_raylets(config: Config, gcs_client: GcsClient, raylets: Arc<Raylets>, samples: Samples) {
     let mut calls = JoinSet::new();
-    for (node, address) in raylets::fetch_addresses(&gcs_client).await {
-        calls.spawn(sample_node(config.clone(), gcs_client.clone(), node, address, samples.clone()));
+    for (node, raylet) in raylets.iter() {
+        let address = raylet.address.clone();
+        calls.spawn(sample_node(config.clone(), gcs_client.clone(), node.clone(), address, samples.clone()));
         sleep(DELAY_BETWEEN_RAYLETS).await;
     }
     calls.join_all().await;
@@ -120,18 +134,60 @@ impl NodeSample {
             task_starts.insert(task, started_at);
         }
 
-        let tasks = match raylets::describe_state(workers) {
-            Some(reason) => Err(reason),
-            None => Ok(tasks),
-        };
-        Self { taken_at: now, age_in_scans: 0, task_starts, tasks }
+        Self {
+            taken_at: now,
+            age_in_scans: 0,
+            task_starts,
+            tasks,
+            lasting_work: raylets::describe_lasting_work(workers),
+            owners: raylets::describe_owners(workers),
+        }
+    }
+
+    /// Sets `only_tasks` and completes `closing`.
+    fn annotate(&self, node: &mut Node) {
+        let stores_objects = node.available.get(OBJECT_STORE) < node.total.get(OBJECT_STORE);
+        let holds_results = stores_objects || self.owners.is_some();
+        if let Some(owners) = self.owners
+            && node.status == NodeStatus::Idle
+        {
+            node.activity.push(format!("It is not removed, because {owners}."));
+        }
+        if !node.is_stateful && !holds_results && self.lasting_work.is_none() {
+            node.only_tasks = Some(self.tasks.clone());
+        }
+
+        let mut largest_work = largest_bundle(&node.total);
+        largest_work.raise_to(&self.tasks.largest);
+        if let Some(closing) = &mut node.closing {
+            closing.holds_results = holds_results;
+            closing.largest_work = self.lasting_work.is_none().then_some(largest_work);
+        }
     }
 }
 
-/// The resources that are allocated to a worker, each summed over its instances (such as single GPUs).
+/// For each resource, the largest amount that one bundle reserves on a node with these totals.
+fn largest_bundle(total: &Resources) -> Resources {
+    let mut largest = Resources::default();
+    for (name, amount) in total.iter() {
+        // Only the resources of single bundles have an index before the group's id. `bundle` is Ray's own marker.
+        if let Some((resource, suffix)) = name.rsplit_once(GROUP_RESOURCE_INFIX)
+            && suffix.contains('_')
+            && resource != "bundle"
+        {
+            largest.raise_to(&[(resource, amount)].into_iter().collect());
+        }
+    }
+    largest
+}
+
+/// The resources that are allocated to a worker, each summed over its instances (such as single GPUs). Those within a
+/// bundle are left out, because the bundle counts as a whole.
 fn used_resources(worker: &CoreWorkerStats) -> Resources {
     let amount = |used: &ResourceAllocations| {
         Quantity::from_f64(used.resource_slots.iter().map(|slot| slot.allocation).sum())
     };
-    worker.used_resources.iter().filter_map(|(name, used)| Some((name.as_str(), amount(used)?))).collect()
+    let outside_bundles =
+        worker.used_resources.iter().filter(|(name, _)| !name.contains(GROUP_RESOURCE_INFIX));
+    outside_bundles.filter_map(|(name, used)| Some((name.as_str(), amount(used)?))).collect()
 }

@@ -15,6 +15,18 @@ pub struct DrainRequest {
 }
 
 impl DrainRequest {
+    /// Whether a Ray node must be idle for this drain. Only a deadline or a mandatory removal drains a busy one, because
+    /// that can lose the result of its last task.
+    pub const fn needs_idle_ray_node(&self) -> bool {
+        match self.cause {
+            DrainCause::Idle { .. } => true,
+            DrainCause::Saving | DrainCause::Renewal { .. } | DrainCause::Reclaimed => {
+                self.deadline.is_none()
+            }
+            DrainCause::Preemption => false,
+        }
+    }
+
     /// The annotations for a Kubernetes node whose drain begins at `now`. `timeout` applies if there is no deadline.
     pub fn annotations(&self, timeout: Millis, now: Timestamp) -> DrainAnnotations {
         // Empty nodes and interrupted machines are excluded from load balancers right away.

@@ -38,8 +38,10 @@ pub struct StatusUpdate {
     pub provisioning_requests: Vec<(String, ProvisioningStatus)>,
     /// The `HOST:PORT` of a previous Ray head's raylet. Later observations report whether that port is still open.
     pub former_head: Option<String>,
-    /// Whether Ray nodes are consolidated, so that observations must report which nodes run nothing but tasks.
+    /// Whether Ray nodes are consolidated, so that observations must report what runs on each node.
     pub consolidates_tasks: bool,
+    /// The Ray nodes that should be closed to new work. All others are reopened.
+    pub closed_nodes: Vec<NodeId>,
     /// The whole status as human-readable text. It is empty if there is nothing to report.
     pub status_text: String,
 }

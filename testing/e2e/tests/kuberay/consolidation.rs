@@ -9,7 +9,7 @@ import time
 ray.init(address='auto')
 peak(2, 1)
 end = time.time() + 180
-stream(lambda: time.sleep(2), 0.25, 3, lambda _: len(workers()) > 1 and time.time() < end)
+stream(lambda: time.sleep(2) or bytes(200_000), 0.25, 3, lambda _: len(workers()) > 1 and time.time() < end)
 assert len(workers()) == 1";
 
 #[tokio::test(flavor = "multi_thread")]

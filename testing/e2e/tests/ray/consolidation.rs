@@ -1,6 +1,7 @@
-//! A peak fills `max_workers` with two nodes, and a stream of tasks that fits on one keeps both busy. No task is retried.
+//! Closing nodes on a real Ray. A peak fills `max_workers` with two nodes, and work that fits on one keeps both busy.
+//! No task is retried, and the results are too large to be inlined, so Ray stores them on the task's node.
 
-use ostler_e2e::{Gate, World, alone, pools};
+use ostler_e2e::{Gate, World, alone, pools, step};
 use ostler_testkit::project;
 use ostler_testkit::ray::{Cluster, NEWEST, OLDEST, Options, WITH_LIBRARIES};
 use std::time::Duration;
@@ -8,17 +9,24 @@ use std::time::Duration;
 const HELPERS: &str = "
 import random
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
+LARGE = 200_000
 def short(): time.sleep(random.uniform(1, 2))
-def steady(goes_on, work=short): return stream(work, 1, 5, lambda _: goes_on())
+def steady(goes_on, work=short): return stream(work, 1, 4, lambda _: goes_on())
 def until_one_is_left(work=short): return steady(lambda: len(workers()) > 1, work)
 def on(node): return {'scheduling_strategy': NodeAffinitySchedulingStrategy(node, soft=False)}
-def is_draining(): return ray.get_runtime_context().get_node_id() in ray._private.state.state.get_draining_nodes()
+def wait_for_cpus(condition):
+    while not condition(ray.cluster_resources().get('CPU', 0)): time.sleep(0.2)
 child = ray.remote(num_cpus=0.5, max_retries=0)(lambda: 42)
 ";
 
+fn cluster_file(cluster: &Cluster, max_workers: u32, consolidate: bool) -> String {
+    let limits = format!("max_workers: {max_workers}\nidle_timeout_minutes: 0.25");
+    let yaml = pools(cluster, &limits, &["cpu: {resources: {CPU: 6}}"]);
+    yaml.replace("provider:\n", &format!("provider:\n  ostler: {{consolidate: {consolidate}}}\n"))
+}
+
 fn start(cluster: &Cluster) -> World<'_> {
-    let yaml = pools(cluster, "max_workers: 2\nidle_timeout_minutes: 0.25", &["cpu: {resources: {CPU: 6}}"]);
-    World::start(cluster, &yaml.replace("provider:\n", "provider:\n  ostler: {consolidate: true}\n"))
+    World::start(cluster, &cluster_file(cluster, 2, true))
 }
 
 fn script(gate: &Gate, body: &str) -> String {
@@ -26,49 +34,81 @@ fn script(gate: &Gate, body: &str) -> String {
     gate.script(&format!("{stream}{HELPERS}{body}"))
 }
 
-const LONG_AND_NESTED: &str = "
-def work():
+/// Each task returns a large result, a reference from `ray.put`, or the result of a nested task or a generator.
+const ALL_KINDS_OF_RESULTS: &str = "
+large = ray.remote(num_cpus=0, max_retries=0)(lambda: bytes(LARGE))
+@ray.remote(num_cpus=0, max_retries=0)
+def generator():
+    yield bytes(LARGE)
+def work(kind):
     short()
-    if is_draining():
-        print('draining', flush=True)
-        gate()
-        return ray.get(child.remote())
+    return [lambda: bytes(LARGE), lambda: ray.put(bytes(LARGE)), large.remote, lambda: next(generator.remote())][kind]()
+task = ray.remote(max_retries=0)(work)
 peak(2, 6)
-assert 42 in until_one_is_left(work)";
+while len(workers()) > 1:
+    results = [task.remote(kind) for kind in range(4)]
+    ray.wait(results, num_returns=4, fetch_local=False)
+    time.sleep(2)
+    values = ray.get(results)
+    assert [len(value) for value in [values[0], *ray.get(values[1:])]] == [LARGE] * 4
+    del results, values";
 
 #[test]
-fn a_long_task_outlasts_a_restart_and_then_waits_for_a_nested_one() {
+fn a_stream_leaves_one_node_and_loses_no_result() {
     let _alone = alone();
     let cluster = Cluster::start(Options::of(NEWEST));
-    let mut world = start(&cluster);
-    let gate = Gate::new(&cluster, "work");
-    let mut driver = cluster.start_driver(&script(&gate, LONG_AND_NESTED));
-    driver.wait_until_said("draining");
-
-    world.ostler.kill();
-    world.ostler.start();
-    std::thread::sleep(Duration::from_secs(20));
-    assert_eq!(world.machines().len(), 2);
-
-    gate.open();
-    world.finish(driver);
+    let world = start(&cluster);
+    world.finish(cluster.start_driver(&script(&Gate::new(&cluster, "work"), ALL_KINDS_OF_RESULTS)));
+    assert!(world.ostler.count("ray_node_closed") > 0);
     world.settle("");
-    assert_eq!(world.ostler.count("removed_consolidated"), 2, "the start and the end of one removal");
 }
 
-/// The first node stores nothing, but a worker there owns a result. The other has an actor without resources.
+const LAST_RESULTS: &str = "
+@ray.remote(num_cpus=6, max_retries=0)
+def work():
+    gate()
+    return bytes(LARGE)
+results = [work.remote() for _ in range(2)]
+wait_for_cpus(lambda cpus: cpus == 12)
+while ray.available_resources().get('CPU'): time.sleep(0.2)
+print('at work', flush=True)
+ray.wait(results, num_returns=2, fetch_local=False)
+time.sleep(10)
+assert [len(result) for result in ray.get(results)] == [LARGE] * 2";
+
+#[test]
+fn a_lower_maximum_loses_no_result_with_the_defaults() {
+    let _alone = alone();
+    let cluster = Cluster::start(Options::of(NEWEST));
+    let world = World::start(&cluster, &cluster_file(&cluster, 2, false));
+    let gate = Gate::new(&cluster, "work");
+    let mut driver = cluster.start_driver(&script(&gate, LAST_RESULTS));
+    driver.wait_until_said("at work");
+
+    world.ostler.configure(&cluster_file(&cluster, 1, false));
+    world.ostler.wait_for_entry("ray_node_closed");
+    gate.open();
+    world.finish(driver);
+    world.ostler.wait_for_entry("removed_max_total");
+}
+
+/// A worker on the first node has started a task on the head. The other node has an actor without resources.
 const OWNER_AND_ACTOR: &str = "
 @ray.remote(num_cpus=0)
 class Cache:
     def get(self): return 42
+@ray.remote(num_cpus=0, max_retries=0, resources={'node:__internal_head__': 0.01})
+def upload():
+    gate()
+    open(END + '-uploaded', 'w').close()
+@ray.remote(num_cpus=0, max_retries=0)
+def parent(): upload.remote()
 peak(2, 6)
 first, second = workers()
 cache = Cache.options(name='forgotten', **on(second)).remote()
-owned = ray.get(ray.remote(max_retries=0, **on(first))(lambda: [child.remote()]).remote())
-steady(lambda: not os.path.exists(END))
-assert ray.get([*owned, cache.get.remote()]) == [42, 42]
-del owned
+ray.get(parent.options(**on(first)).remote())
 until_one_is_left()
+assert os.path.exists(END + '-uploaded') and ray.get(cache.get.remote()) == 42
 assert workers() == [second]";
 
 #[test]
@@ -79,53 +119,115 @@ fn owners_and_actors_keep_their_nodes() {
     let gate = Gate::new(&cluster, "work");
     let driver = cluster.start_driver(&script(&gate, OWNER_AND_ACTOR));
 
-    for reason in ["one of its workers owns objects", "Actors: forgotten (Cache)."] {
+    for reason in ["It is not removed, because one of its workers", "because an actor runs on it"] {
         world.wait_for(reason, |picture| picture.0.to_string().contains(reason).then_some(()));
     }
-    std::thread::sleep(Duration::from_secs(30));
-    assert_eq!(world.ostler.count("removed_consolidated"), 0);
+    std::thread::sleep(Duration::from_secs(25));
+    assert_eq!(world.machines().len(), 2);
 
     gate.open();
     world.finish(driver);
-    world.ostler.wait_for_entry("removed_consolidated");
+}
+
+/// Each node has a small bundle that runs nothing. Ray calls such a node idle once it has been resized.
+const BUNDLES: &str = "
+peak(2, 6)
+small = placement_group([{'CPU': 1}] * 2, strategy='STRICT_SPREAD')
+wait_for_cpus(lambda cpus: cpus == 7)
+nodes = workers()
+print('closed', flush=True)
+gate()
+assert placement_group([{'CPU': 5}] * 2).wait(120) and workers() == nodes";
+
+#[test]
+fn a_restarted_ostler_keeps_bundles_and_reopens_their_node_for_a_group() {
+    let _alone = alone();
+    let cluster = Cluster::start(Options::of(NEWEST));
+    let mut world = start(&cluster);
+    let gate = Gate::new(&cluster, "work");
+    let mut driver = cluster.start_driver(&script(&gate, BUNDLES));
+    driver.wait_until_said("closed");
+
+    step("the closed node outlasts a crash and its idle timeout");
+    world.ostler.kill();
+    world.ostler.start();
+    std::thread::sleep(Duration::from_secs(20));
+    gate.open();
+    world.finish(driver);
+    assert_eq!(world.ostler.count("launch_gang"), 2, "only the nodes of the peak are launched");
 }
 
 #[test]
-fn a_ray_that_cannot_be_asked_is_not_consolidated() {
+fn stop_reopens_the_nodes_of_a_crashed_ostler() {
+    let _alone = alone();
+    let cluster = Cluster::start(Options::of(NEWEST));
+    let mut world = start(&cluster);
+    let gate = Gate::new(&cluster, "work");
+    let mut driver = cluster.start_driver(&script(&gate, BUNDLES));
+    driver.wait_until_said("closed");
+
+    world.ostler.kill();
+    let file = cluster.dir().join("cluster.yaml");
+    let stopped =
+        world.ostler.call(&["stop", "--ray", file.to_str().unwrap(), "--address", &cluster.address()]);
+    assert!(format!("{stopped:?}").contains("reopened closed Ray nodes: 1"), "{stopped:?}");
+    gate.open();
+    world.finish(driver);
+}
+
+/// A bundle keeps the only large node, and another one keeps a small node, on which both would fit.
+const PARKED_GROUP: &str = "
+def group(**bundle):
+    group = placement_group([bundle])
+    assert group.wait(180)
+    return group
+first = group(CPU=8)
+ray.util.remove_placement_group(first)
+kept = [group(CPU=1), group(CPU=1, small=1)]
+wait_for_cpus(lambda cpus: cpus == 3)
+group(CPU=7)";
+
+#[test]
+fn a_group_that_fits_only_a_closed_node_is_woken() {
+    let _alone = alone();
+    let cluster = Cluster::start(Options::of(NEWEST));
+    let types = ["large: {resources: {CPU: 8}, max_workers: 1}", "small: {resources: {CPU: 2, small: 1}}"];
+    let yaml = pools(&cluster, "max_workers: 3\nidle_timeout_minutes: 0.25", &types);
+    let world =
+        World::start(&cluster, &yaml.replace("provider:\n", "provider:\n  ostler: {consolidate: true}\n"));
+    world.finish(cluster.start_driver(&script(&Gate::new(&cluster, "work"), PARKED_GROUP)));
+}
+
+#[test]
+fn a_ray_that_cannot_close_nodes_gets_a_warning() {
     let _alone = alone();
     let cluster = Cluster::start(Options::of(OLDEST));
     let world = start(&cluster);
-    let _driver = cluster.start_driver(&script(&Gate::new(&cluster, "work"), "steady(lambda: True)"));
-
-    world.wait_for("the reason", |picture| {
-        picture.0.to_string().contains("in this release of Ray").then_some(())
+    world.wait_for("the warning", |picture| {
+        picture.0.to_string().contains("`consolidate` has no effect with Ray 2.48").then_some(())
     });
 }
 
-const LATE_OWNER: &str = "
-def work():
-    short()
-    if is_draining():
-        return child.options(num_cpus=0, resources={'node:__internal_head__': 0.01}).remote()
-child = ray.remote(max_retries=0)(gate)
+const PINNED_TASK: &str = "
 peak(2, 6)
-references = [one for one in until_one_is_left(work) if one]
-open(END, 'w').close()
-try: ray.get(references)
-except ray.exceptions.OwnerDiedError: print('the owner has died')";
+small = placement_group([{'CPU': 0.5}] * 2, strategy='STRICT_SPREAD')
+wait_for_cpus(lambda cpus: cpus == 6.5)
+time.sleep(2)
+try: ray.get([child.options(num_cpus=1, **on(node)).remote() for node in workers()])
+except ray.exceptions.TaskUnschedulableError: print('the pinned task has failed')";
 
 /// This is why `consolidate` is off by default. If a release of Ray fails this test, that default can change.
 #[test]
-fn ray_does_not_wait_for_a_worker_that_becomes_an_owner_during_the_drain() {
+fn a_task_that_is_pinned_to_a_closed_node_fails() {
     let _alone = alone();
     let cluster = Cluster::start(Options::of(NEWEST));
     let world = start(&cluster);
 
-    let output = world.finish(cluster.start_driver(&script(&Gate::new(&cluster, "work"), LATE_OWNER)));
-    assert!(output.contains("the owner has died"), "{output}");
+    let output = world.finish(cluster.start_driver(&script(&Gate::new(&cluster, "work"), PINNED_TASK)));
+    assert!(output.contains("the pinned task has failed"), "{output}");
 }
 
-/// Each library has a cluster of its own, because a node that is launched after a consolidation stays for a while.
+/// Runs one of Ray's libraries beside a stream of tasks, until one node has been removed.
 fn runs_beside_a_stream(library: &str) {
     let _alone = alone();
     let cluster = Cluster::start(Options::of(WITH_LIBRARIES));
@@ -138,10 +240,10 @@ fn runs_beside_a_stream(library: &str) {
 import concurrent.futures, runpy
 def work():
     open({starts:?}, 'a').write('x')
-    time.sleep(20)
+    time.sleep(30)
 peak(2, 6)
 is_done = False
-beside = concurrent.futures.ThreadPoolExecutor().submit(stream, short, 1, 4, lambda _: not is_done or len(workers()) > 1)
+beside = concurrent.futures.ThreadPoolExecutor().submit(stream, short, 1, 2, lambda _: not is_done or len(workers()) > 1)
 try: runpy.run_path({programs:?})['run']({library:?}, 2, work)
 finally: is_done = True
 beside.result()"
@@ -149,7 +251,7 @@ beside.result()"
     world.finish(cluster.start_driver(&script(&Gate::new(&cluster, library), &body)));
 
     assert_eq!(std::fs::read_to_string(starts).unwrap(), "xx", "some work began twice");
-    assert!(world.ostler.count("removed_consolidated") > 0);
+    assert!(world.ostler.count("ray_node_closed") > 0);
 }
 
 #[test]

@@ -8,7 +8,7 @@ const PROGRAMS: &str = "tools/ray/library_programs.py";
 
 #[test]
 fn data() {
-    through_a_renewal("data", "removed_outdated");
+    through_a_renewal("data", "ray_node_closed");
 }
 
 #[test]

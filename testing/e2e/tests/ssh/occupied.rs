@@ -53,6 +53,7 @@ pub(crate) fn node(id: &str, cloud: Option<&str>, address: &str) -> Node {
         activity: Vec::new(),
         is_stateful: false,
         only_tasks: None,
+        closing: None,
     }
 }
 

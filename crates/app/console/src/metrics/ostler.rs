@@ -263,7 +263,10 @@ fn add_overdue_nodes(data: &ScrapeData, samples: &mut Samples) {
     for workload in &data.status.workloads {
         let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
         for warning in workload.report.iter().flat_map(|report| &report.warnings) {
-            if let Reason::Overdue { cause, .. } | Reason::OverdueStateful { cause } = warning.reason {
+            if let Reason::Overdue { cause, .. }
+            | Reason::OverdueStateful { cause }
+            | Reason::OverdueWithoutRoom { cause } = warning.reason
+            {
                 *counts.entry(cause.code()).or_default() += 1;
             }
         }

@@ -4,6 +4,7 @@
 pub(crate) mod inventory;
 pub(crate) mod live_check;
 pub(crate) mod pricing;
+pub(crate) mod reopen;
 pub(crate) mod savings;
 pub(crate) mod snapshot;
 pub(crate) mod takeover;

@@ -148,6 +148,7 @@ mod tests {
             head: false,
             is_stateful: false,
             only_tasks: None,
+            closing: None,
             status: NodeStatus::Idle,
             idle: Default::default(),
             total: amounts(total),

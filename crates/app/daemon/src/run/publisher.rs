@@ -171,6 +171,7 @@ pub(crate) fn build_status_update<'i>(
         nodes: kubernetes_status::node_events(report),
         scale_down_taints: kubernetes_status::desired_taints(report),
         emptying_order: report.node_order(),
+        closed_nodes: report.closed_nodes.clone(),
         provisioning_requests: report.pods.iter().flat_map(|pods| pods.requests.clone()).collect(),
         status_text: kubernetes_status::config_map_text(report),
         // If the cluster may be a different one, ask the workload to check whether the previous Ray head still runs.

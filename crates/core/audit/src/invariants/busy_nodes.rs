@@ -22,16 +22,19 @@ fn check_transition(replay: &ReplayedPlan<'_>, transition: Transition<'_>) -> Op
     let id = &transition.step.instance;
     let policy = &replay.snapshot.policy;
     match (transition.event, transition.from) {
-        // Consolidating a Ray node is safe only if it runs nothing but tasks, and no deadline cuts them short.
-        (
-            Event::DrainRequested { cause: RemovalCause::Consolidated, deadline, .. },
-            State::Running { node, .. },
-        ) if policy.ray().is_some() => {
-            let has_only_tasks = replay.nodes.get(node).is_some_and(|node| node.only_tasks.is_some());
-            if policy.consolidates_tasks() && has_only_tasks && deadline.is_none() {
-                return None;
-            }
+        // An underused Ray node is closed, and then removed as idle.
+        (Event::DrainRequested { cause: RemovalCause::Consolidated, .. }, State::Running { .. })
+            if policy.ray().is_some() =>
+        {
             Some(format!("{id} would be consolidated, although that could cost work"))
+        }
+        // Without a deadline, a Ray node is drained only if nothing would be lost.
+        (Event::DrainRequested { cause, deadline: None, .. }, State::Running { node, .. })
+            if policy.ray().is_some()
+                && !policy.is_ray_exact()
+                && replay.nodes.get(node).is_some_and(|node| node.holds_results()) =>
+        {
+            Some(format!("{id} holds results and would be drained as {cause}"))
         }
         (Event::DrainRequested { cause, .. }, State::Running { node, .. }) => {
             // An idle node has the status `Idle`, so `Running` means that it has work.

@@ -105,6 +105,7 @@ pub(super) fn node(id: &str, status: NodeStatus) -> Node {
         activity: Vec::new(),
         is_stateful: false,
         only_tasks: None,
+        closing: None,
     }
 }
 

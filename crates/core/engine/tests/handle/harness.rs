@@ -228,6 +228,7 @@ pub(crate) fn node(id: &str, cloud: Option<&str>, status: NodeStatus) -> Node {
         activity: Vec::new(),
         is_stateful: false,
         only_tasks: None,
+        closing: None,
     }
 }
 

@@ -3,7 +3,7 @@
 use super::{Retries, Timers};
 use crate::headroom::GrowthHistory;
 use alloc::collections::{BTreeMap, BTreeSet};
-use ostler_model::{InstanceId, NodeId, OfferingId, Resources, Shape, Timestamp};
+use ostler_model::{GangId, InstanceId, NodeId, OfferingId, Resources, Shape, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// The part of the planner's persisted state that only Ray workloads use.
@@ -24,8 +24,12 @@ pub struct RayMemory {
     /// Since when pending tasks have fitted a node's free accelerators only in sum. For example, a task needs one GPU,
     /// and the node has two GPUs that are each half free.
     pub fragmented_since: Timers<NodeId>,
-    /// The nodes whose tasks could run elsewhere. Empty unless the setting `consolidate` is on.
+    /// The nodes whose load could run elsewhere. Empty unless the setting `consolidate` is on.
     pub underused: BTreeMap<NodeId, Underused>,
+    /// Since when each pending placement group has waited for a node to join, because only closed nodes could hold it.
+    pub parked_groups: Timers<GangId>,
+    /// Since when tasks have been pending that a closed node above a maximum could run.
+    pub queued_above_maximum: Timers<NodeId>,
     /// The recent growth of demand, for `headroom: auto`.
     pub growth: GrowthHistory<Shape>,
     /// Set while the whole cluster is idle. Always `None` unless the setting `idle_stop` is configured.
@@ -38,6 +42,9 @@ pub struct Underused {
     pub since: Timestamp,
     /// The highest load for which the other nodes had no room. A replacement must be large enough for it.
     pub peak: Resources,
+    /// Whether the node is closed to new work.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_closed: bool,
 }
 
 /// An ongoing period in which a cluster has had no running or pending work.

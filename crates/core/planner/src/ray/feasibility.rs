@@ -3,7 +3,9 @@
 
 use crate::snapshot::Snapshot;
 use alloc::vec::Vec;
-use ostler_model::{Bundle, DemandRequest, Labels, Resources, Selector, Shape, Strategy, WorkloadState};
+use ostler_model::{
+    Bundle, DemandRequest, Labels, Node, Resources, Selector, Shape, Strategy, WorkloadState,
+};
 
 /// Prefixes of the resources and labels that Ray detects when a node starts. A node type that does not declare them may
 /// still have them.
@@ -15,25 +17,35 @@ pub(super) struct NodeShapes<'a>(Vec<NodeShape<'a>>);
 struct NodeShape<'a> {
     resources: &'a Resources,
     labels: &'a Labels,
+    /// Whether Ray may find resources and labels on the node that are not listed here.
+    may_have_more: bool,
 }
 
 impl<'a> NodeShapes<'a> {
     /// All configured node types, and all running nodes.
     pub(super) fn from_cluster(snapshot: &'a Snapshot, state: &'a WorkloadState) -> Self {
-        let node_types = snapshot
-            .offerings
-            .iter()
-            .map(|offering| NodeShape { resources: &offering.resources, labels: &offering.labels });
-        let running = state
-            .nodes
-            .iter()
-            .filter(|node| node.status.is_up())
-            .map(|node| NodeShape { resources: &node.total, labels: &node.labels });
+        let node_types = snapshot.offerings.iter().map(|offering| NodeShape {
+            resources: &offering.resources,
+            labels: &offering.labels,
+            may_have_more: true,
+        });
+        let running = state.nodes.iter().filter(|node| node.status.is_up()).map(|node| NodeShape {
+            resources: &node.total,
+            labels: &node.labels,
+            may_have_more: true,
+        });
         Self(node_types.chain(running).collect())
     }
 
+    /// Running nodes with exactly the resources and labels that they report.
+    pub(super) fn from_running_nodes(nodes: impl IntoIterator<Item = &'a Node>) -> Self {
+        let shape =
+            |node: &'a Node| NodeShape { resources: &node.total, labels: &node.labels, may_have_more: false };
+        Self(nodes.into_iter().map(shape).collect())
+    }
+
     pub(super) fn single(resources: &'a Resources, labels: &'a Labels) -> Self {
-        Self(alloc::vec![NodeShape { resources, labels }])
+        Self(alloc::vec![NodeShape { resources, labels, may_have_more: true }])
     }
 
     /// Whether the request, or one of its fallbacks, could run on enough of these nodes. The fallbacks are the
@@ -67,12 +79,12 @@ impl<'a> NodeShapes<'a> {
 impl NodeShape<'_> {
     /// Whether the resource is not declared, but Ray may find it when the node starts.
     fn may_detect_resource(&self, name: &str) -> bool {
-        !self.resources.0.contains_key(name) && is_auto_detected(name)
+        self.may_have_more && !self.resources.0.contains_key(name) && is_auto_detected(name)
     }
 
     /// Whether the label is not declared, but Ray may set it when the node starts.
     fn may_detect_label(&self, key: &str) -> bool {
-        !self.labels.contains_key(key) && is_auto_detected(key)
+        self.may_have_more && !self.labels.contains_key(key) && is_auto_detected(key)
     }
 
     /// Whether the node could match one of the shape's label selectors, which are alternatives.

@@ -14,7 +14,9 @@
 
 use super::slices::Slices;
 use super::unscheduled_tasks::Exclusions;
-use super::{consolidation, displaced, fractional_gpus, needed_nodes, never_needed, undersized_nodes};
+use super::{
+    consolidation, displaced, fractional_gpus, needed_nodes, never_needed, parked_groups, undersized_nodes,
+};
 use crate::draft::{Draft, Serial};
 use crate::fleet::{is_outdated, is_starting_or_running};
 use crate::memory::former_offerings::{self, FormerOffering};
@@ -121,7 +123,7 @@ impl PreparedInput {
         let tasks = demand_order.drop_excluded(&state.demand, &mut exclusions);
 
         // Keep the machines that are needed for a reason that the policy cannot see: a label, a launch that tests an
-        // offering (a trial), a cheaper replacement that is starting, or a pool's minimum.
+        // offering (a trial), a cheaper replacement that is starting, a parked placement group, or a pool's minimum.
         let labelled = kept_by_label(draft, state);
         for (machine, &serial) in machines.iter_mut().zip(&serials) {
             let Some(serial) = serial else { continue };
@@ -129,6 +131,7 @@ impl PreparedInput {
             machine.protected |= labelled.contains(&serial)
                 || trials::is_on_trial(draft, instance)
                 || consolidation::awaits(draft, instance)
+                || parked_groups::awaits(draft, instance)
                 || minimum::is_starting_for_minimum(draft, instance);
         }
 
@@ -545,7 +548,9 @@ fn describe_node(node: &Node) -> RunningNode {
         labels: node.labels.clone(),
         idle: node.idle,
         unused: node.idle,
-        busy: node.status == NodeStatus::Running,
+        // Ray calls a node idle although one of its workers owns objects, actors or tasks.
+        busy: node.status == NodeStatus::Running || node.holds_results(),
         stateful: node.is_stateful,
+        closed: node.is_closed(),
     }
 }

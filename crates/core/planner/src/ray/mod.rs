@@ -9,11 +9,12 @@
 //! 2. Build the input, and call the policy. [`decide`] first translates the Ray features that `scaling::ray` does not
 //!    model, such as fractional GPUs and TPU slices.
 //! 3. Report the decision. Stop here if the head node is down, or if another autoscaler launches nodes.
-//! 4. Update the timers and, unless paused, remove nodes and then launch new ones.
+//! 4. Update the timers and, unless paused, remove nodes, choose underused ones to close, and launch new ones.
 //!
 //! An *offering* is one node type or other kind of machine, and an *instance record* is Ostler's stored state of one
 //! machine. A *gang* is a placement group. `Scoring::Ray` selects the default policy.
 
+pub(crate) mod closing;
 mod consolidation;
 mod displaced;
 mod duplicate_requests;
@@ -26,6 +27,7 @@ mod input;
 mod needed_nodes;
 mod never_needed;
 mod overdue;
+mod parked_groups;
 mod probes;
 mod removals;
 mod report;
@@ -65,6 +67,7 @@ pub(super) fn scale(
         unscheduled_tasks::expire_entries(draft, policy, state);
         unscheduled_tasks::warn(draft, policy);
         fractional_gpus::expire_timers(draft, state);
+        parked_groups::update(draft, state);
     }
     // A full list has probably been cut off, so there may be demand that Ostler cannot see.
     if state.demand.tasks.len() == REPORTED_SHAPES_MAX {
@@ -113,9 +116,7 @@ pub(super) fn scale(
         never_needed::update_timers(draft, policy, &prepared, &decision);
         unscheduled_tasks::detect(draft, policy, state, &startable);
     }
-    // The timers for consolidation are the exception: they start again after the pause.
     if hold_if_paused(draft) {
-        draft.memory.ray.underused.clear();
         return;
     }
 
@@ -156,9 +157,11 @@ fn apply_decision(
     let kept_for_minimum = removals::apply_removals(draft, prepared, decision, observed_at);
     overdue::warn_of_blocked_removals(draft, prepared);
 
-    // Add the launches that the policy does not plan: cheaper replacements, and the minimums of whole pools.
+    // Add the launches that the policy does not plan: a node that wakes parked placement groups, a cheaper
+    // replacement, and the minimums of whole pools.
     let mut launches = decision.launches.clone();
-    launches.extend(consolidation::consolidate(draft, policy, prepared, decision, observed_at));
+    launches.extend(parked_groups::launch(draft, prepared, decision));
+    launches.extend(consolidation::consolidate(draft, policy, prepared, decision));
     launches.extend(minimum::launches_for_minimums(draft, &launches, &kept_for_minimum));
 
     // Spread spot launches over several markets (instance types and zones). A launch may move to an offering with other

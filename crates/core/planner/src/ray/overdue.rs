@@ -6,6 +6,7 @@ use crate::draft::Draft;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use alloc::collections::BTreeMap;
+use ostler_lifecycle::Instance;
 use ostler_model::{OfferingId, RemovalCause};
 use ostler_scaling::fleet::Stage;
 
@@ -20,7 +21,10 @@ pub(super) fn warn_of_blocked_removals(draft: &mut Draft<'_>, prepared: &Prepare
     }
 
     let mut running_by_offering: BTreeMap<OfferingId, u32> = BTreeMap::new();
-    for instance in draft.instances.values().filter(|instance| draft.stage(instance) == Stage::Running) {
+    let is_staying = |instance: &&Instance| {
+        draft.stage(instance) == Stage::Running && !draft.leaving.contains_key(&instance.serial())
+    };
+    for instance in draft.instances.values().filter(is_staying) {
         *running_by_offering.entry(instance.offering().clone()).or_default() += 1;
     }
     let mut running_in_total: u32 = running_by_offering.values().sum();

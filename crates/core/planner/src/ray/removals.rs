@@ -181,8 +181,10 @@ fn surplus_by_pool(
         let running = machines.filter(|(machine, serial)| {
             draft.pool_name(&machine.offering) == pool.name.as_str()
                 && counts_toward_pool_minimum(draft, machine)
-                && serial
-                    .is_some_and(|serial| is_starting_or_running(draft.instances[&serial].state().name()))
+                && serial.is_some_and(|serial| {
+                    is_starting_or_running(draft.instances[&serial].state().name())
+                        && !draft.leaving.contains_key(&serial)
+                })
         });
         // A pool with `min: 3` and `max: 3` has no surplus, but may give up one idle node to make room for a launch.
         let count = running.count() as u64 + u64::from(must_free_a_machine(draft, pool, decision));
@@ -256,7 +258,7 @@ impl OfferingSurplus {
 }
 
 /// For each configured offering, its machines beyond the minimum. Unmanaged nodes always count, and managed machines
-/// count if `is_counted` holds for their state.
+/// count if `is_counted` holds for their state, unless they are closed for a removal.
 fn surplus_by_offering(
     draft: &Draft<'_>,
     prepared: &PreparedInput,
@@ -265,7 +267,9 @@ fn surplus_by_offering(
     let managed = draft
         .instances
         .values()
-        .filter(|instance| is_counted(instance.state().name()))
+        .filter(|instance| {
+            is_counted(instance.state().name()) && !draft.leaving.contains_key(&instance.serial())
+        })
         .map(Instance::offering);
     let machines = prepared.input.machines.iter().zip(&prepared.serials);
     let unmanaged = machines.filter(|(_, serial)| serial.is_none()).map(|(machine, _)| &machine.offering);

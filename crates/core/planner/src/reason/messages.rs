@@ -239,6 +239,15 @@ impl Reason {
                     vocabulary.removal_cause(*cause)
                 )
             }
+            Self::OverdueWithoutRoom { cause } => {
+                format!(
+                    "overdue: {}, but it is in use, and the limits leave no room for a replacement",
+                    vocabulary.removal_cause(*cause)
+                )
+            }
+            Self::RayNodeClosed { cause } => {
+                format!("closed to new work: {}", vocabulary.removal_cause(*cause))
+            }
             Self::DeviceLost { device, has, had } => format!("broken: it offers {has} of its {had} {device}"),
             Self::NodeCondition { condition } => format!("broken: it has the condition {condition}"),
             Self::TooManyBroken { broken, nodes } => {
@@ -420,9 +429,7 @@ impl Vocabulary {
             (RemovalCause::Requested, _) => "drained at an operator's request",
             (RemovalCause::Surplus, _) => "more workers than requested",
             (RemovalCause::Underused, _) => "underutilized, and its pods fit on other nodes",
-            (RemovalCause::Consolidated, Self::Ray) => {
-                "its load fits on other nodes; running tasks finish first"
-            }
+            (RemovalCause::Consolidated, Self::Ray) => "its load fits on other nodes",
             (RemovalCause::Consolidated, _) => "its pods can run on other nodes for less",
             (RemovalCause::Unready, _) => "not ready for too long",
             (RemovalCause::Reclaimed, _) => "about to be taken away by its provider",

@@ -206,6 +206,8 @@ pub enum Reason {
     NodeKept { why: KubeKeepReason },
     /// A Kubernetes node is tainted so that new pods avoid it.
     NodeClosed { why: CloseReason },
+    /// A Ray node takes no new work, so that it becomes idle and can be removed.
+    RayNodeClosed { cause: RemovalCause },
     /// kube-scheduler has not placed a pod on a node on which it should fit.
     NotTaken {
         /// The node's offering, or the node itself if it is unmanaged.
@@ -267,6 +269,8 @@ pub enum Reason {
     Overdue { cause: RemovalCause, pod: String, by: ostler_model::kube::EvictionBlocker },
     /// A Ray node is due for removal, but has actors or placement group bundles.
     OverdueStateful { cause: RemovalCause },
+    /// A Ray node is due for replacement, but stays open because the limits leave no room for another node.
+    OverdueWithoutRoom { cause: RemovalCause },
     /// A node has fewer of a device, such as GPUs, than it had before.
     DeviceLost { device: String, has: String, had: String },
     /// A node has one of the conditions that count as broken.

@@ -83,6 +83,9 @@ pub struct Report {
     /// The order in which nodes should become empty. The workload derives pod deletion costs from it. Not serialized.
     #[serde(skip)]
     pub emptying_order: Vec<NodeId>,
+    /// The Ray nodes that should be closed to new work. The workload reopens all others. Not serialized.
+    #[serde(skip)]
+    pub closed_nodes: Vec<NodeId>,
     /// The launches in progress that should be cancelled if their provider supports that. Not serialized.
     #[serde(skip)]
     pub unneeded_launches: Vec<InstanceId>,
@@ -297,6 +300,7 @@ impl Report {
             would: Vec::new(),
             would_change: WouldChange::default(),
             emptying_order: Vec::new(),
+            closed_nodes: Vec::new(),
             unneeded_launches: Vec::new(),
         }
     }

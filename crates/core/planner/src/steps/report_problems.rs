@@ -110,8 +110,8 @@ fn stuck_after(policy: &Policy, record: &Instance) -> Option<Millis> {
     match record.state().name() {
         // Drains take time: pods wait for their PodDisruptionBudgets, and Ray tasks run to completion.
         StateName::Draining if policy.kubernetes().is_some() => Some(usual.max(policy.drain_grace)),
-        // For Ray, a drain for consolidation has no deadline, and never counts as stuck. An idle node has nothing to
-        // wait for. Any other drain may use its grace period.
+        // For Ray, a consolidation that release 0.6 began has no deadline, and never counts as stuck. An idle node has
+        // nothing to wait for. Any other drain may use its grace period.
         StateName::Draining => match record.state().removal_cause() {
             Some(RemovalCause::Consolidated) => Some(Millis::NEVER),
             Some(cause) if !cause.is_idle() => Some(usual.max(policy.drain_grace)),

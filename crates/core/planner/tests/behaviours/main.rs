@@ -6,6 +6,7 @@ mod scenario;
 
 mod actions;
 mod addresses;
+mod closed_ray_nodes;
 mod cluster_identity;
 mod decision_restarts;
 mod decisions;

@@ -514,6 +514,7 @@ fn node(id: &str, pool: Option<&str>, cloud: Option<&str>, words: &Words<'_>) ->
         activity: Vec::new(),
         is_stateful: false,
         only_tasks: None,
+        closing: None,
     }
 }
 

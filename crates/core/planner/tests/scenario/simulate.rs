@@ -73,6 +73,7 @@ fn join(state: &mut WorkloadState, instances: &[Instance], offerings: &[ostler_m
             activity: Vec::new(),
             is_stateful: false,
             only_tasks: None,
+            closing: None,
         });
     }
 }

@@ -62,6 +62,7 @@ fn running(id: &str, offering: &str, has: &str, idle_s: u64) -> Machine {
         unused: Millis::secs(idle_s),
         busy: idle_s == 0,
         stateful: false,
+        closed: false,
     };
     Machine { node: Some(up), ..starting(id, offering, Stage::Running) }
 }

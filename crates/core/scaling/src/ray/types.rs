@@ -152,6 +152,8 @@ pub struct RunningNode {
     pub busy: bool,
     /// Whether the node has actors or bundles. If so, neither a limit nor a new configuration removes it.
     pub stateful: bool,
+    /// Whether Ostler has closed the node to new work. `total` and `available` are what it has once it is reopened.
+    pub closed: bool,
 }
 
 impl Machine {

@@ -88,6 +88,7 @@ fn random(seed: u64) -> ScalingInput {
             unused: ostler_model::Millis(0),
             busy: true,
             stateful: false,
+            closed: false,
         });
         problem.machines.push(Machine {
             instance: format!("i-{n}").into(),

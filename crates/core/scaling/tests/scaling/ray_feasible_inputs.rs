@@ -43,6 +43,7 @@ fn idle_machine(n: usize, offering: &Offering) -> Machine {
         unused: Millis::secs(10),
         busy: false,
         stateful: false,
+        closed: false,
     };
     let (instance, offering) = (format!("i-{n}").into(), offering.id.clone());
     Machine {

@@ -66,6 +66,7 @@ async fn a_deletion_has_the_name_and_the_labels_of_the_node() {
         activity: Vec::new(),
         is_stateful: false,
         only_tasks: None,
+        closing: None,
     };
     provider.observe_nodes(&"w".into(), Some(&Arc::new(vec![node])));
     provider.observe_nodes(&"w".into(), None);

@@ -57,6 +57,7 @@ impl Sidecar {
             activity: Vec::new(),
             is_stateful: self.has_actors,
             only_tasks: None,
+            closing: None,
         };
         self.marker.update_nodes(
             Arc::new(self.world.pods("small").into_iter().enumerate().map(node).collect()),

@@ -45,6 +45,7 @@ impl SimKube {
                 activity: Vec::new(),
                 is_stateful: false,
                 only_tasks: None,
+                closing: None,
             });
             cluster.nodes.push(kube_node);
         }

@@ -206,5 +206,6 @@ fn foreign_node(id: &str, address: &str) -> Node {
         activity: Vec::new(),
         is_stateful: false,
         only_tasks: None,
+        closing: None,
     }
 }

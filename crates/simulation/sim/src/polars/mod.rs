@@ -385,5 +385,6 @@ fn worker_node(id: &CloudId, worker: &Worker) -> Node {
         activity: Vec::new(),
         is_stateful: false,
         only_tasks: None,
+        closing: None,
     }
 }

@@ -5,8 +5,8 @@
 use super::{NodeState, SimRay, SimRayNode, WorkState, release_resources};
 use crate::cluster::{LostWork, running_ids, take_node_fault};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, Labels, Millis, NodeId, OfferingId, RemovalCause, Resources,
-    Timestamp,
+    CloudId, CloudInstance, CloudPhase, Labels, Millis, NodeId, OfferingId, Quantity, RemovalCause,
+    Resources, Timestamp,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -161,12 +161,18 @@ impl SimRay {
             utilization: 0,
             has_run_work: false,
             is_hung: false,
+            is_closed: false,
+            reopened_at: None,
+            withheld_cpus: Quantity::ZERO,
             free: total.clone(),
             total,
             labels,
             shared_accelerators: BTreeMap::new(),
         };
         self.nodes.insert(id, node);
+        for work in &mut self.work[self.first_pending..] {
+            work.is_parked = false;
+        }
     }
 
     /// Kills the nodes whose drain has finished or timed out, or whose loss the GCS has noticed. Forgets nodes that

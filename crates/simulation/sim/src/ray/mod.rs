@@ -7,6 +7,7 @@
 //! one task or bundle.
 
 mod bundles;
+mod closing;
 mod faults;
 mod hybrid;
 mod membership;
@@ -30,7 +31,7 @@ use ostler_model::{
     PoolName, RemovalCause, Shape, Timestamp, WorkloadState,
 };
 use ostler_savings::Usage;
-use ostler_workload::{DrainCause, DrainRequest, DrainResponse, WorkloadError};
+use ostler_workload::{DrainRequest, DrainResponse, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The nodes and the work of a Ray cluster, with the faults that a scenario has injected.
@@ -76,6 +77,7 @@ pub struct SimRay {
     /// No entry of `work` before this index is pending.
     first_pending: usize,
     last_step_at: Timestamp,
+    last_observed_at: Timestamp,
 }
 
 impl SimRay {
@@ -106,6 +108,7 @@ impl SimRay {
             first_unfinished: 0,
             first_pending: 0,
             last_step_at: Timestamp(0),
+            last_observed_at: Timestamp(0),
         };
         ray.add_node(None, None, Timestamp(0));
         ray
@@ -198,8 +201,12 @@ impl Cluster for SimRay {
             let remaining = self.work[self.first_pending..].iter();
             self.first_pending +=
                 remaining.take_while(|work| !matches!(work.state, WorkState::Waiting)).count();
+            if !self.has_queued_tasks() {
+                self.repeat_closing(now);
+            }
             let work = &mut self.work[self.first_pending..];
             scheduler::schedule(work, &mut self.nodes, &mut self.random, self.last_step_at, now);
+            self.repeat_closing(now);
         }
         self.last_step_at = now;
 
@@ -215,6 +222,7 @@ impl Cluster for SimRay {
             return Err(Failure::new(FailureClass::Transient, message));
         }
         self.version += 1;
+        self.last_observed_at = now;
 
         let mut nodes: Vec<Node> = Vec::with_capacity(self.nodes.len());
         nodes.extend(self.nodes.values().filter_map(|node| node.observe(now)));
@@ -223,13 +231,16 @@ impl Cluster for SimRay {
             node.is_stateful = bundle_hosts.contains(&node.id);
         }
 
-        // A node's tasks are reported only if it runs nothing else, such as a bundle.
         if self.reports_tasks {
-            let mut tasks = work::tasks_by_node(&self.work[self.first_unfinished..], now);
+            let mut work_by_node = work::work_by_node(&self.work[self.first_unfinished..], now);
             for node in nodes.iter_mut().filter(|node| node.status.is_up()) {
-                let (count, tasks) = tasks.remove(&node.id).unwrap_or_default();
-                if count == self.nodes[&node.id].running {
-                    node.only_tasks = Some(tasks);
+                // Anything else on the node is an actor of a recording.
+                let work = work_by_node.remove(&node.id).unwrap_or_default();
+                if let Some(closing) = &mut node.closing
+                    && work.count == self.nodes[&node.id].running
+                {
+                    closing.largest_work = Some(work.summary.largest.clone());
+                    node.only_tasks = (!node.is_stateful).then_some(work.summary);
                 }
             }
         }
@@ -246,7 +257,7 @@ impl Cluster for SimRay {
         })
     }
 
-    /// Behaves like `DrainNode`. A drain for idleness is rejected if the node has work, and a drain that Ostler could
+    /// Behaves like `DrainNode`. A drain without a deadline is rejected if the node has work, and a drain that Ostler could
     /// do without (a *discretionary* one, for savings or renewal) is rejected if the node has placement group bundles.
     fn drain(
         &mut self,
@@ -265,7 +276,7 @@ impl Cluster for SimRay {
             return Ok(DrainResponse::Accepted);
         };
 
-        let must_be_idle = matches!(request.cause, DrainCause::Idle { .. });
+        let must_be_idle = request.needs_idle_ray_node();
         match node.state {
             NodeState::Lost { .. } => Err(unreachable("the node does not answer")),
             NodeState::Up if must_be_idle && (node.running > 0 || self.faults.take_rejected_drain()) => {

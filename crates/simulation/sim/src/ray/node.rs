@@ -3,13 +3,16 @@
 use crate::cluster::utilization_permille;
 use ostler_model::demand::ACCELERATORS;
 use ostler_model::{
-    CloudId, Labels, Millis, Node, NodeId, NodeStatus, OfferingId, Quantity, Resources, Shape, Timestamp,
+    Closing, ClosingState, CloudId, Labels, Millis, Node, NodeId, NodeStatus, OfferingId, Quantity,
+    Resources, Shape, Timestamp,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The prefix of Ray's implicit resources. Every node has one unit of each, and lists it only once it is used.
 const IMPLICIT_RESOURCE_PREFIX: &str = "node:__internal_implicit_resource_";
+/// For how long Ostler's client reports a node as reopened.
+const REOPENED_FOR: Millis = Millis::secs(5);
 
 /// The head or a worker node.
 #[derive(Debug, Clone)]
@@ -30,6 +33,11 @@ pub struct SimRayNode {
     pub(super) has_run_work: bool,
     /// Whether the node accepts no new work although it appears healthy.
     pub(super) is_hung: bool,
+    pub(super) is_closed: bool,
+    /// When the node was last reopened.
+    pub(super) reopened_at: Option<Timestamp>,
+    /// The CPUs that closing has taken away. They are part of `total`, but not of `free`.
+    pub(super) withheld_cpus: Quantity,
     /// The utilization of the most used resource, in thousandths.
     pub(super) utilization: u64,
     pub(super) total: Resources,
@@ -82,9 +90,50 @@ impl SimRayNode {
         if self.is_hung {
             return false;
         }
-        let matches_labels = shape.selectors.is_empty()
-            || shape.selectors.iter().any(|selector| selector.matches(&self.labels));
-        matches_labels && shape.resources.iter().all(|(name, amount)| self.has_room(name, amount))
+        self.matches_labels(shape) && shape.resources.iter().all(|(name, amount)| self.has_room(name, amount))
+    }
+
+    /// Whether a task or bundle would fit on the node if that were empty and open.
+    pub(super) fn is_large_enough(&self, shape: &Shape) -> bool {
+        self.matches_labels(shape)
+            && shape.resources.iter().all(|(name, amount)| amount <= self.total.get(name))
+    }
+
+    fn matches_labels(&self, shape: &Shape) -> bool {
+        shape.selectors.is_empty() || shape.selectors.iter().any(|selector| selector.matches(&self.labels))
+    }
+
+    /// The node's CPUs as Ray's scheduler sees them.
+    pub(super) fn current_cpus(&self) -> Quantity {
+        self.total.get("CPU") - self.withheld_cpus
+    }
+
+    /// Takes the free CPUs away.
+    pub(super) fn close(&mut self) {
+        self.is_closed = true;
+        if let Some(free) = self.free.0.remove("CPU") {
+            self.withheld_cpus += free;
+        }
+    }
+
+    /// Gives the withheld CPUs back.
+    pub(super) fn reopen(&mut self, now: Timestamp) {
+        if self.is_closed {
+            self.is_closed = false;
+            self.reopened_at = Some(now);
+        }
+        if !self.withheld_cpus.is_zero() {
+            self.free = self.free_if_open();
+            self.withheld_cpus = Quantity::ZERO;
+        }
+    }
+
+    fn free_if_open(&self) -> Resources {
+        let mut free = self.free.clone();
+        if !self.withheld_cpus.is_zero() {
+            free.0.insert("CPU".into(), self.free.get("CPU") + self.withheld_cpus);
+        }
+        free
     }
 
     fn has_room(&self, name: &str, amount: Quantity) -> bool {
@@ -148,8 +197,9 @@ impl SimRayNode {
     }
 
     fn update_utilization(&mut self) {
+        let free = self.free_if_open();
         let used =
-            self.total.iter().map(|(name, total)| (name.clone(), total.saturating_sub(self.free.get(name))));
+            self.total.iter().map(|(name, total)| (name.clone(), total.saturating_sub(free.get(name))));
         let no_ignored_resource = "";
         self.utilization = utilization_permille(&used.collect(), &self.total, no_ignored_resource);
     }
@@ -159,7 +209,7 @@ impl SimRayNode {
         if self.running == 0 { now.since(self.idle_since) } else { Millis(0) }
     }
 
-    /// The node as the GCS reports it, or `None` while it is not registered.
+    /// The node as Ostler observes it, with its full size, or `None` while it is not registered.
     pub(super) fn observe(&self, now: Timestamp) -> Option<Node> {
         if now < self.hidden_until {
             return None;
@@ -170,6 +220,14 @@ impl SimRayNode {
             NodeState::Up | NodeState::Lost { .. } if self.running > 0 => NodeStatus::Running,
             NodeState::Up | NodeState::Lost { .. } => NodeStatus::Idle,
         };
+        let can_be_closed = !self.is_head() && status != NodeStatus::Dead && !self.total.get("CPU").is_zero();
+        let state = if self.is_closed {
+            ClosingState::Closed
+        } else if self.reopened_at.is_some_and(|at| now.since(at) <= REOPENED_FOR) {
+            ClosingState::Reopened
+        } else {
+            ClosingState::Open
+        };
         Some(Node {
             id: self.id.clone(),
             cloud: self.machine.clone(),
@@ -178,13 +236,14 @@ impl SimRayNode {
             status,
             idle: self.idle(now),
             total: self.total.clone(),
-            available: self.free.clone(),
+            available: self.free_if_open(),
             labels: self.labels.clone(),
             address: String::new(),
             instance_type: String::new(),
             activity: Vec::new(),
             is_stateful: false,
             only_tasks: None,
+            closing: can_be_closed.then_some(Closing { state, holds_results: false, largest_work: None }),
         })
     }
 }

@@ -24,7 +24,7 @@ pub(super) fn schedule(
     // Consecutive tasks of one shape share a ranking.
     let mut ranking: Option<Ranking> = None;
 
-    for work in work.iter_mut().filter(|work| work.is_pending(now)) {
+    for work in work.iter_mut().filter(|work| work.is_pending(now) && !work.is_parked) {
         let hosts = match &work.kind {
             WorkKind::Task(shape) if without_room.contains(shape) => continue,
             WorkKind::Task(shape) => {
@@ -41,7 +41,10 @@ pub(super) fn schedule(
             // A `request_resources` call occupies nothing.
             WorkKind::RequestResources { .. } => continue,
         };
-        let Some(hosts) = hosts else { continue };
+        let Some(hosts) = hosts else {
+            work.is_parked = fits_only_closed_nodes(nodes, work, now);
+            continue;
+        };
 
         for id in &hosts {
             let Some(node) = nodes.get_mut(id) else { continue };
@@ -64,4 +67,15 @@ pub(super) fn schedule(
         });
         work.state = WorkState::Running { hosts, until: now + work.duration };
     }
+}
+
+/// Whether the work is a placement group that no node is large enough for at the moment, although a closed one would be.
+fn fits_only_closed_nodes(nodes: &Nodes, work: &Work, now: Timestamp) -> bool {
+    if !matches!(work.kind, WorkKind::PlacementGroup { .. }) || !nodes.values().any(|node| node.is_closed) {
+        return false;
+    }
+    let (shape, _) = work.node_requirements();
+    let mut large_enough =
+        nodes.values().filter(|node| node.is_up(now) && node.is_large_enough(&shape)).peekable();
+    large_enough.peek().is_some() && large_enough.all(|node| node.current_cpus() < shape.resources.get("CPU"))
 }

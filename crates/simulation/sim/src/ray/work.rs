@@ -22,6 +22,8 @@ pub struct Work {
     pub state: WorkState,
     /// When the first attempt started, or `None` if the work has never run.
     pub started_at: Option<Timestamp>,
+    /// Whether this is a placement group that only closed nodes could hold. Ray tries it again only when a node joins.
+    pub(super) is_parked: bool,
 }
 
 /// The type of a [`Work`], with the resources that it requests.
@@ -52,7 +54,7 @@ pub enum WorkState {
 
 impl Work {
     pub const fn new(submitted_at: Timestamp, duration: Millis, kind: WorkKind) -> Self {
-        Self { submitted_at, duration, kind, state: WorkState::Waiting, started_at: None }
+        Self { submitted_at, duration, kind, state: WorkState::Waiting, started_at: None, is_parked: false }
     }
 
     /// The work that an event of the scenario submits. Empty for events that submit none.
@@ -189,14 +191,22 @@ pub(super) fn nodes_with_bundles(all_work: &[Work]) -> BTreeSet<&NodeId> {
     nodes
 }
 
-/// For each node, the number of running tasks and a summary of their run times and resources.
-pub(super) fn tasks_by_node(all_work: &[Work], now: Timestamp) -> BTreeMap<&NodeId, (u64, RunningTasks)> {
-    let mut by_node: BTreeMap<&NodeId, (u64, RunningTasks)> = BTreeMap::new();
+/// The tasks and bundles that run on one node.
+#[derive(Default)]
+pub(super) struct NodeWork {
+    pub(super) count: u64,
+    /// Their run times and resources.
+    pub(super) summary: RunningTasks,
+}
+
+pub(super) fn work_by_node(all_work: &[Work], now: Timestamp) -> BTreeMap<&NodeId, NodeWork> {
+    let mut by_node: BTreeMap<&NodeId, NodeWork> = BTreeMap::new();
     for work in all_work {
-        if let (WorkKind::Task(shape), WorkState::Running { hosts, until }) = (&work.kind, &work.state) {
-            let (count, tasks) = by_node.entry(&hosts[0]).or_default();
-            *count += 1;
-            tasks.add(now.since(*until - work.duration), &shape.resources);
+        let WorkState::Running { hosts, until } = &work.state else { continue };
+        for host in hosts {
+            let on_node = by_node.entry(host).or_default();
+            on_node.count += 1;
+            on_node.summary.add(now.since(*until - work.duration), &work.shape().resources);
         }
     }
     by_node

@@ -181,10 +181,12 @@ impl Simulation {
         }
 
         self.env.mistakes.record_former_head(&workload, &plan);
-        if !self.env.mistakes.uses_wrong_cluster(&workload)
-            && let Some(AnyCluster::Kube(cluster)) = self.cluster_mut(&workload)
-        {
-            cluster.apply_report(now, &plan.report);
+        if !self.env.mistakes.uses_wrong_cluster(&workload) {
+            match self.cluster_mut(&workload) {
+                Some(AnyCluster::Kube(cluster)) => cluster.apply_report(now, &plan.report),
+                Some(AnyCluster::Ray(cluster)) => cluster.apply_report(now, &plan.report),
+                _ => {}
+            }
         }
 
         if let Some(notes) = &mut self.notes {

@@ -69,8 +69,8 @@ settings! {
         max_spot_share: Option<u32> [5..=100] = ("a third");
         /// Spare capacity that adapts to the growth of demand. Use it if tasks often wait for a node to boot.
         headroom: Option<AutoSetting> = ("none");
-        /// Drain a busy node once its short tasks would have fitted on other nodes, or on a cheaper type, for at least
-        /// the idle timeout. Leave it off if tasks return references to the results of other tasks.
+        /// Close the nodes whose load fits on other nodes or on a cheaper type, so that they become idle. They are
+        /// reopened when work waits. Leave it off if tasks or actors are pinned to a node's id. Needs Ray 2.55.
         consolidate: bool = false;
         /// Tags for each machine, for example for cost reports. Machines that already exist keep the tags they have.
         tags: Tags = ("none");
@@ -132,9 +132,10 @@ settings! {
         launch_backoff: Millis = "30s";
         /// The upper limit for `launch_backoff`.
         launch_backoff_max: Millis = "10min";
-        /// How long the work on a busy node may take to finish when the node must be removed, for example because of a
-        /// lower limit. A node with actors or a placement group stays until they are gone, unless you drain it or its
-        /// provider reclaims it.
+        /// How long the work on a busy node may take to finish when the node is drained, as by `ostler drain`. A node
+        /// that is outdated or above a maximum is closed instead if Ray allows it, and its work may then take any time.
+        /// A node with actors or a placement group stays until they are gone, unless you drain it or its provider
+        /// reclaims it.
         drain_grace: Millis = "10min";
         /// How long a machine may take to launch, join, drain and terminate.
         timeouts: Timeouts = ("defaults");

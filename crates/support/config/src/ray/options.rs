@@ -31,8 +31,8 @@ settings! {
     struct RayOptions("provider.ostler") {
         /// Spare capacity that adapts to the growth of demand.
         headroom: Option<AutoSetting> = ("none");
-        /// Drain a busy node once its short tasks would have fitted on other nodes, or on a cheaper type, for at least
-        /// the idle timeout. Leave it off if tasks return references to the results of other tasks.
+        /// Close the nodes whose load fits on other nodes or on a cheaper type, so that they become idle. They are
+        /// reopened when work waits. Leave it off if tasks or actors are pinned to a node's id. Needs Ray 2.55.
         consolidate: bool = false;
         /// Settings of node types or worker groups, by name.
         pools: Named<PoolOptions> = ("none");

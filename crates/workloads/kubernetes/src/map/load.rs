@@ -117,6 +117,7 @@ pub(super) fn workload_node(
         // The last two fields describe Ray nodes.
         is_stateful: false,
         only_tasks: None,
+        closing: None,
     }
 }
 

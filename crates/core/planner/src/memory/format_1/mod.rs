@@ -25,7 +25,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use attempts::{PoolBackoff, StoredOffering, Trials};
 use ostler_model::{
-    ClusterMark, InstanceId, MonthlySpend, NodeId, Offering, OfferingId, PoolName, PoolRef, Shape, Target,
+    ClusterMark, GangId, InstanceId, MonthlySpend, NodeId, Offering, OfferingId, PoolName, PoolRef, Shape,
+    Target,
 };
 use serde::{Deserialize, Serialize};
 
@@ -79,6 +80,10 @@ pub(super) struct StoredMemory {
     fragmented_since: Timers<NodeId>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     underused: BTreeMap<NodeId, Underused>,
+    #[serde(default, skip_serializing_if = "Timers::is_empty")]
+    parked_groups: Timers<GangId>,
+    #[serde(default, skip_serializing_if = "Timers::is_empty")]
+    queued_above_maximum: Timers<NodeId>,
     #[serde(default, skip_serializing_if = "GrowthHistory::is_empty")]
     growth: GrowthHistory<Shape>,
     missing_since: Timers<InstanceId>,
@@ -137,6 +142,8 @@ impl From<Memory> for StoredMemory {
             task_retries: memory.ray.task_retries,
             fragmented_since: memory.ray.fragmented_since,
             underused: memory.ray.underused,
+            parked_groups: memory.ray.parked_groups,
+            queued_above_maximum: memory.ray.queued_above_maximum,
             growth: memory.ray.growth,
             missing_since: memory.missing_since,
             spending: memory.spending,
@@ -182,6 +189,8 @@ impl From<StoredMemory> for Memory {
                 task_retries: stored.task_retries,
                 fragmented_since: stored.fragmented_since,
                 underused: stored.underused,
+                parked_groups: stored.parked_groups,
+                queued_above_maximum: stored.queued_above_maximum,
                 growth: stored.growth,
                 idle: stored.idle,
             },

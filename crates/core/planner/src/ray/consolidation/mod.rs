@@ -1,8 +1,9 @@
-//! Consolidates underused Ray nodes to save money. Ray spreads a steady stream of tasks over all nodes, so none becomes
-//! idle. This module drains the nodes whose tasks would have fitted on other nodes for a whole idle timeout. If the
-//! tasks fit only on a cheaper node type, a node of that type is launched first.
+//! Consolidates underused Ray nodes to save money. Ray spreads tasks and placement groups over all nodes, so after a
+//! peak none becomes idle. This module chooses the nodes whose load fits on the others, and [`closing`] closes them.
+//! If the load fits only on a cheaper node type, a node of that type is launched first.
 //!
-//! No task is moved: the drained node takes no new tasks, and is terminated when its last one has finished.
+//! No work is moved. A closed node takes no new work, and its idle timeout removes it. The scaling policy sees it at
+//! its full size, so the policy plans pending work on it before any launch, and the node is then reopened.
 //!
 //! An *offering* is one node type or other kind of machine, and a `Serial` is the key of Ostler's record of a machine.
 
@@ -10,85 +11,95 @@ mod room;
 
 use super::input::PreparedInput;
 use super::removals::OfferingSurplus;
-use crate::draft::{Draft, Serial};
+use super::{closing, parked_groups};
+use crate::draft::Draft;
 use crate::memory::Underused;
 use crate::memory::former_offerings::idle_timeout_of;
-use crate::steps::scale::execute;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{
-    LaunchCause, Millis, Node, NodeStatus, Offering, OfferingIx, RayPolicy, RemovalCause, Resources,
-    Timestamp,
-};
+use ostler_model::{LaunchCause, Millis, Node, NodeStatus, Offering, OfferingIx, RayPolicy, Resources};
 use ostler_scaling::decision::Launch;
 use ostler_scaling::ray::types::{Decision, KeepReason, Machine};
+pub(super) use room::cost;
 use room::{Load, Room};
 
-/// A drain cannot be taken back, and the node is paid for until its last task ends. So the load must have been low for so
-/// many times the age of its oldest task.
-const TASK_AGES: u64 = 3;
+/// How long a node's load must have fitted elsewhere before the node is closed. Reopening delays work by a poll or two,
+/// so a gap between two stages of a job should close nothing.
+const CLOSE_AFTER: Millis = Millis::secs(10);
 
-/// A node that holds only tasks, and that nothing else keeps.
+/// A node that could be closed, and that no minimum, headroom or `request_resources` call keeps.
 struct Candidate<'a> {
-    serial: Serial,
     machine: &'a Machine,
     node: &'a Node,
     offering: &'a Offering,
+    idle_timeout: Millis,
+    /// Whether the scaling policy has planned pending work on the node.
+    is_needed: bool,
     underused: Underused,
 }
 
-/// Drains the nodes that are due, and returns the launch of a replacement if one needs it.
+/// Stores in the planner's memory which nodes are underused and which of them are closed. Returns the launch of a
+/// cheaper replacement, if a node needs one.
 pub(super) fn consolidate(
     draft: &mut Draft<'_>,
     policy: &RayPolicy,
-    question: &PreparedInput,
+    prepared: &PreparedInput,
     decision: &Decision,
-    seen_at: Timestamp,
 ) -> Option<Launch> {
-    if !draft.snapshot.policy.consolidates_tasks() {
+    if !draft.snapshot.policy.consolidates_tasks() || policy.shadow {
         draft.memory.ray.underused.clear();
         return None;
     }
 
-    let candidates = candidates(draft, policy, question, decision);
-    let mut room = Room::of(draft, question, decision, candidates.iter().map(|one| &one.node.id));
-    let mut spare = OfferingSurplus::new(draft, question);
-    let is_settled = is_settled(question, decision);
+    let candidates = candidates(draft, policy, prepared, decision);
+    let mut room =
+        Room::new(draft, prepared, decision, candidates.iter().map(|candidate| &candidate.node.id));
+    let mut surplus = OfferingSurplus::new(draft, prepared);
+    let is_settled = is_settled(prepared, decision);
+    let can_launch = parked_groups::offering_to_launch(draft, &prepared.input, None).is_some();
 
     let mut underused = BTreeMap::new();
     let mut launch = None;
-    for mut one in candidates {
-        if !spare.allows_removing(one.machine) || !room.can_lose(one.node, one.offering) {
+    for mut candidate in candidates {
+        let Candidate { node, offering, .. } = candidate;
+        if !surplus.allows_removing(candidate.machine) || !room.can_lose(node, offering) {
             continue;
         }
 
-        let load = Load::of(draft, one.node, one.offering, &one.underused.peak);
-        let is_due = is_settled && one.is_due(draft, policy);
+        let load = Load::new(draft, node, offering, &candidate.underused.peak);
+        let underused_for = draft.snapshot.now.since(candidate.underused.since);
         if room.take(&load) {
-            if is_due {
-                execute::start_removal(draft, one.serial, RemovalCause::Consolidated, seen_at);
+            let has_substitute =
+                room.other_nodes(node).any(|other| closing::can_substitute(draft, other, offering));
+            candidate.underused.is_closed = if has_substitute {
+                underused_for >= CLOSE_AFTER.min(candidate.idle_timeout) && !candidate.is_needed
+            } else {
+                let has_open_cpus = room.other_nodes(node).any(|other| !other.resources.get("CPU").is_zero());
+                can_launch && has_open_cpus && candidate.may_close_as_last_of_its_kind(underused_for)
+            };
+        } else if let Some(cheaper) = room.cheaper_offering(&load) {
+            if launch.is_none() && is_settled && candidate.is_worth_replacing(underused_for) {
+                launch = replacement(draft, prepared, cheaper);
             }
-        } else if let Some(offering) = room.cheaper_type(&load) {
-            if is_due && !one.has_refused_a_drain(draft) {
-                launch = launch.or_else(|| replacement(draft, offering));
-            }
-            one.underused.peak = load.amounts;
+            candidate.underused.peak = load.amounts;
+            candidate.underused.is_closed = false;
         } else {
             continue;
         }
 
-        room.lose(one.node);
-        spare.subtract(one.machine);
-        underused.insert(one.node.id.clone(), one.underused);
+        room.lose(node);
+        surplus.subtract(candidate.machine);
+        underused.insert(node.id.clone(), candidate.underused);
     }
 
     draft.memory.ray.underused = underused;
     launch
 }
 
-/// Nothing waits for a replacement, so it would otherwise be given up as unneeded.
+/// Whether the record is a replacement that is still starting. No demand waits for it, so the scaling policy would
+/// otherwise give it up as unneeded.
 pub(super) fn awaits(draft: &Draft<'_>, record: &Instance) -> bool {
     record.launch_cause() == Some(LaunchCause::Replacement)
         && matches!(
@@ -98,94 +109,90 @@ pub(super) fn awaits(draft: &Draft<'_>, record: &Instance) -> bool {
         && !draft.memory.ray.underused.is_empty()
 }
 
-fn replacement(draft: &Draft<'_>, offering: OfferingIx) -> Option<Launch> {
-    let has_room = draft.launch_limits(|_| true).remaining(offering) > 0;
+/// The launch of one replacement. `None` unless the limits allow a further launch after it, without which the old node
+/// could not be closed (see [`parked_groups`]).
+fn replacement(draft: &Draft<'_>, prepared: &PreparedInput, offering: OfferingIx) -> Option<Launch> {
+    let has_room = draft.launch_limits(|_| true).remaining(offering) > 0
+        && parked_groups::offering_to_launch(draft, &prepared.input, Some(offering)).is_some();
     has_room.then_some(Launch { offering, count: 1, cause: LaunchCause::Replacement })
 }
 
-/// While work is about to start, the free room is not what it seems.
-fn is_settled(question: &PreparedInput, decision: &Decision) -> bool {
+/// Whether no work and no node is about to start. Otherwise, the free resources of the nodes are about to change.
+fn is_settled(prepared: &PreparedInput, decision: &Decision) -> bool {
     decision.launches.is_empty()
         && decision.kept.iter().all(|&(_, keep)| keep != KeepReason::NeededByDemand)
-        && !question.input.machines.iter().any(|machine| machine.stage.is_starting())
+        && !prepared.input.machines.iter().any(|machine| machine.stage.is_starting())
 }
 
-/// The most expensive come first, and then those that have been underused for the longest time.
+/// The nodes that could be closed, the first to close in front.
 fn candidates<'s: 'a, 'a>(
     draft: &Draft<'s>,
     policy: &RayPolicy,
-    question: &'a PreparedInput,
+    prepared: &'a PreparedInput,
     decision: &Decision,
 ) -> Vec<Candidate<'a>> {
-    let consolidated: Vec<&Instance> = draft.instances.values().filter(|one| is_consolidated(one)).collect();
-
-    let mut found = Vec::new();
+    let mut candidates = Vec::new();
     for &(index, keep) in &decision.kept {
-        let machine = &question.input.machines[index];
-        let Some(serial) = question.serials[index].filter(|_| !machine.protected) else { continue };
+        let machine = &prepared.input.machines[index];
+        let Some(serial) = prepared.serials[index] else { continue };
         let record = &draft.instances[&serial];
-        let Some((node, offering)) = draft.node_of(record).zip(draft.offering(record.offering())) else {
-            continue;
-        };
+        let Some(node) = draft.node_of(record) else { continue };
+        let Some(offering) = draft.offering(record.offering()) else { continue };
+        let Some(idle_timeout) = idle_timeout_of(Some(offering), policy) else { continue };
 
-        let earlier = draft.memory.ray.underused.get(&node.id).filter(|one| one.since >= record.since());
-        let is_in_use = node.status == NodeStatus::Running || earlier.is_some();
-        if !is_in_use
+        let has_movable_work = node.closing.as_ref().is_some_and(|closing| closing.largest_work.is_some());
+        if !has_movable_work
             || !matches!(keep, KeepReason::Busy | KeepReason::NotIdleLongEnough | KeepReason::NeededByDemand)
-            || node.only_tasks.is_none()
-            || node.is_stateful
+            || machine.protected
+            || idle_timeout == Millis::NEVER
             || policy.hosts_per_slice.contains_key(&offering.id)
-            || was_needed_again(record, &consolidated)
         {
             continue;
         }
 
-        let underused =
-            earlier.cloned().unwrap_or(Underused { since: draft.snapshot.now, peak: Resources::default() });
-        found.push(Candidate { serial, machine, node, offering, underused });
+        let underused = match draft.memory.ray.underused.get(&node.id) {
+            Some(earlier) => earlier.clone(),
+            None => Underused { since: draft.snapshot.now, peak: Resources::default(), is_closed: false },
+        };
+        // Pending work reopens a closed node. An open node keeps its timer, because Ray also reports a task as pending
+        // while its worker process starts.
+        let is_needed = keep == KeepReason::NeededByDemand;
+        if !(is_needed && underused.is_closed) {
+            candidates.push(Candidate { machine, node, offering, idle_timeout, is_needed, underused });
+        }
     }
 
-    found.sort_by_cached_key(|one| {
-        let cost = room::cost(&question.input, one.offering);
-        (Reverse(cost), one.underused.since, Reverse(one.node.available.ray_size()))
+    // Among equally expensive nodes, idle ones come first, and then those that were chosen earlier. Ranking by load
+    // alone would choose other nodes whenever a task ends.
+    candidates.sort_by_cached_key(|candidate| {
+        let Candidate { node, offering, underused, .. } = candidate;
+        let is_unused = node.idle >= CLOSE_AFTER || (underused.is_closed && node.status == NodeStatus::Idle);
+        let emptiest_first = Reverse(node.available.ray_size());
+        (
+            Reverse(cost(&prepared.input, offering)),
+            !is_unused,
+            !underused.is_closed,
+            underused.since,
+            emptiest_first,
+        )
     });
-    found
-}
-
-fn is_consolidated(record: &Instance) -> bool {
-    record.state().removal_cause() == Some(RemovalCause::Consolidated)
-}
-
-/// Whether work has asked for this node after another of its type was drained. Its tasks may need more than Ray shows, so
-/// it stays for as long as the record of the other does.
-fn was_needed_again(record: &Instance, consolidated: &[&Instance]) -> bool {
-    let Some(launched) = record.history().first() else { return false };
-    let mut of_its_type = consolidated.iter().filter(|old| old.offering() == record.offering());
-    of_its_type.any(|old| drain_requested_at(old).is_some_and(|at| at < launched.at))
-}
-
-fn drain_requested_at(record: &Instance) -> Option<Timestamp> {
-    record
-        .history()
-        .iter()
-        .rfind(|entered| entered.state == StateName::DrainRequested)
-        .map(|entered| entered.at)
+    candidates
 }
 
 impl Candidate<'_> {
-    /// An idle node is left to its idle timeout.
-    fn is_due(&self, draft: &Draft<'_>, policy: &RayPolicy) -> bool {
-        let Some((tasks, timeout)) =
-            self.node.only_tasks.as_ref().zip(idle_timeout_of(Some(self.offering), policy))
-        else {
-            return false;
-        };
-
-        let wait = timeout.max(Millis(tasks.longest.0.saturating_mul(TASK_AGES)));
-        self.node.status == NodeStatus::Running && draft.snapshot.now.since(self.underused.since) > wait
+    /// Whether the node may be closed although no open node could run all that it can. A placement group that needs
+    /// the node then has to wait for a launch. So the node is closed only when it would have been removed as idle, had
+    /// its load run elsewhere.
+    fn may_close_as_last_of_its_kind(&self, underused_for: Millis) -> bool {
+        // An idle node without a known load is left to its idle timeout.
+        let has_load = self.node.status == NodeStatus::Running || !self.underused.peak.0.is_empty();
+        underused_for > self.idle_timeout && (has_load || self.underused.is_closed) && !self.is_needed
     }
 
-    fn has_refused_a_drain(&self, draft: &Draft<'_>) -> bool {
-        drain_requested_at(&draft.instances[&self.serial]).is_some()
+    /// Whether a replacement would get work. Running tasks stay where they are, so they must be short ones.
+    fn is_worth_replacing(&self, underused_for: Millis) -> bool {
+        let has_short_tasks =
+            self.node.only_tasks.as_ref().is_some_and(|tasks| tasks.longest < self.idle_timeout);
+        self.node.status == NodeStatus::Running && has_short_tasks && underused_for > self.idle_timeout
     }
 }

@@ -1,4 +1,4 @@
-//! Checks whether a Ray node can be drained to save money: whether further tasks like those that it runs now (its
+//! Checks whether a Ray node can be closed to save money: whether further work like what it runs now (its
 //! [`Load`]) would fit on the free resources of the other nodes, or on one cheaper replacement.
 //!
 //! An *offering* is one node type or other kind of machine.
@@ -10,7 +10,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::demand::is_reservable;
-use ostler_model::{Labels, Node, NodeId, NodeStatus, Offering, OfferingIx, Resources, Selector};
+use ostler_model::{Labels, Node, NodeId, Offering, OfferingIx, Resources, Selector};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::limits::LaunchLimits;
 use ostler_scaling::ray::types::{Decision, KeepReason, RunningNode, ScalingInput};
@@ -18,31 +18,37 @@ use ostler_scaling::ray::types::{Decision, KeepReason, RunningNode, ScalingInput
 /// A replacement costs a boot and leaves less room for the next peak, so it may cost at most this percentage of the old node.
 const REPLACEMENT_PERCENT: i128 = 60;
 
-/// What the tasks on a node use.
+/// The resources that the tasks and bundles on a node use.
 pub(super) struct Load<'a> {
     node: &'a Node,
     offering: &'a Offering,
     pub(super) amounts: Resources,
-    /// It can be divided into so many equal pieces, none smaller than the largest task.
+    /// Into how many equal pieces the load can be divided, none smaller than its largest task or bundle.
     pieces: i128,
     selector: Selector,
 }
 
 impl<'a> Load<'a> {
-    pub(super) fn of(
+    /// The node's current load, raised to `at_least`.
+    pub(super) fn new(
         draft: &Draft<'_>,
         node: &'a Node,
         offering: &'a Offering,
         at_least: &Resources,
     ) -> Self {
+        // A bundle counts with the resources that it reserves, and not also with those that Ray derives from them.
+        // Stored objects are no load.
         let used = node
             .total
             .iter()
+            .filter(|(name, _)| !name.contains("_group_") && &***name != "object_store_memory")
             .map(|(name, total)| (name.clone(), total.saturating_sub(node.available.get(name))));
         let mut amounts = at_least.clone();
         amounts.raise_to(&used.collect());
+        amounts.drop_zeros();
 
-        let largest = node.only_tasks.as_ref().map_or(&amounts, |tasks| &tasks.largest);
+        let largest =
+            node.closing.as_ref().and_then(|closing| closing.largest_work.as_ref()).unwrap_or(&amounts);
         let mut labels = selectable_labels(&draft.snapshot.offerings, offering);
         if amounts.accelerators().is_zero() {
             labels.retain(|term| &*term.key != "ray.io/accelerator-type");
@@ -64,7 +70,7 @@ impl<'a> Load<'a> {
     }
 }
 
-/// The nodes that stay. Those that are the least likely to be drained come first.
+/// The nodes that stay open. Those that are the least likely to be closed come first.
 pub(super) struct Room<'a> {
     problem: &'a ScalingInput,
     hosts: Vec<Host<'a>>,
@@ -79,15 +85,16 @@ struct Host<'a> {
 }
 
 impl<'a> Room<'a> {
-    pub(super) fn of<'s: 'a, 'n>(
+    /// `candidates` are the nodes that could be closed, the first to close in front.
+    pub(super) fn new<'s: 'a, 'n>(
         draft: &Draft<'s>,
-        question: &'a PreparedInput,
+        prepared: &'a PreparedInput,
         decision: &Decision,
         candidates: impl Iterator<Item = &'n NodeId>,
     ) -> Self {
         let mut hosts = Vec::new();
         for &(index, keep) in &decision.kept {
-            let machine = &question.input.machines[index];
+            let machine = &prepared.input.machines[index];
             if let Some(up) = machine
                 .node
                 .as_ref()
@@ -100,34 +107,24 @@ impl<'a> Room<'a> {
         let turns: BTreeMap<&NodeId, usize> = candidates.zip(0..).collect();
         hosts.sort_by_key(|host| turns.get(&host.up.id).map(Reverse));
 
-        let mut room = Self { problem: &question.input, hosts, supply: draft.launch_limits(|_| true) };
-        for record in draft.instances.values().filter(|record| super::is_consolidated(record)) {
-            let node = draft.node_of(record).filter(|node| node.status != NodeStatus::Dead);
-            if let Some((node, offering)) = node.zip(draft.offering(record.offering())) {
-                room.take(&Load::of(draft, node, offering, &Resources::default()));
-            }
-        }
-        room
+        Self { problem: &prepared.input, hosts, supply: draft.launch_limits(|_| true) }
     }
 
-    /// A draining node counts toward the maximums, and a task on it may yet wait for a task that needs its type. So the type must
-    /// keep a node, or have room for a launch.
+    /// Whether the node may be closed: no other node's load counts on it, and its pool keeps its minimum of open nodes.
     pub(super) fn can_lose(&self, node: &Node, offering: &Offering) -> bool {
         if self.hosts.iter().any(|host| host.up.id == node.id && host.has_taken_load) {
             return false;
         }
 
-        let others = self.hosts.iter().filter(|host| host.up.id != node.id).filter_map(|host| host.offering);
-        let mut in_pool = others.filter(|other| other.pool.name == offering.pool.name);
+        let in_pool = self.other_nodes(node).filter(|other| other.pool.name == offering.pool.name);
         let min = offering.pool.min as usize;
-        if in_pool.clone().take(min).count() < min {
-            return false;
-        }
+        in_pool.take(min).count() == min
+    }
 
-        let index =
-            OfferingIx::find(self.problem.configured_offerings(), |option| option.offering.id == offering.id);
-        index.is_some_and(|index| self.supply.remaining(index) > 0)
-            || in_pool.any(|other| other.id == offering.id)
+    /// The offering of each open node, apart from this one and from those that accept no work.
+    pub(super) fn other_nodes(&self, node: &Node) -> impl Iterator<Item = &'a Offering> {
+        let others = self.hosts.iter().filter(|host| host.up.id != node.id && !host.up.total.0.is_empty());
+        others.filter_map(|host| host.offering)
     }
 
     pub(super) fn lose(&mut self, node: &Node) {
@@ -165,7 +162,7 @@ impl<'a> Room<'a> {
     }
 
     /// The cheapest type of which one node holds the load, if that saves enough.
-    pub(super) fn cheaper_type(&self, load: &Load<'_>) -> Option<OfferingIx> {
+    pub(super) fn cheaper_offering(&self, load: &Load<'_>) -> Option<OfferingIx> {
         let problem = self.problem;
         let ceiling = cost(problem, load.offering) * REPLACEMENT_PERCENT / 100;
         let suitable = OfferingIx::enumerate(problem.configured_offerings()).filter(|(index, option)| {
@@ -198,7 +195,7 @@ impl Host<'_> {
 }
 
 /// The price of a node, or its size if there are no prices.
-pub(super) fn cost(problem: &ScalingInput, offering: &Offering) -> i128 {
+pub(in crate::ray) fn cost(problem: &ScalingInput, offering: &Offering) -> i128 {
     if problem.offerings.iter().all(|option| option.offering.price.is_zero()) {
         return offering.resources.ray_size().as_ten_thousandths();
     }

@@ -2,10 +2,12 @@
 //! record is Ostler's stored state of one machine, and a `Serial` is its key in the [`Draft`], the plan being built.
 //!
 //! A launch creates queued records. A removal picks the lifecycle event that suits the machine's state: a queued launch
-//! is withdrawn, a machine without a node is terminated, and a node is drained.
+//! is withdrawn, a machine without a node is terminated, and a node is drained. If possible, a busy Ray node is closed
+//! instead, and drained once it is idle.
 
 use crate::draft::{Draft, Serial};
 use crate::memory::LastLaunch;
+use crate::ray::closing;
 use crate::reason::Reason;
 use crate::steps::reclaim::time_to_stop_pods;
 use alloc::vec::Vec;
@@ -73,6 +75,13 @@ pub(crate) fn start_removal(
         StateName::Allocated | StateName::Installing => {
             drain_of_starting_node(draft, serial, cause).or(Some(Event::TerminationRequested { cause }))
         }
+        StateName::Running if closing::closes_before_removal(draft, record, cause) => {
+            // A drain without a deadline is one that Ray refuses if work has arrived.
+            let is_empty =
+                observed_at > record.since() && draft.node_of(record).is_some_and(closing::is_empty);
+            draft.leaving.insert(serial, cause);
+            is_empty.then_some(Event::DrainRequested { cause, deadline: None, starting: None })
+        }
         StateName::Running => removal_of_running_node(draft, serial, cause, observed_at),
         _ => None,
     };
@@ -124,12 +133,11 @@ fn removal_of_running_node(
     Some(Event::DrainRequested { cause, deadline: drain_deadline(draft, serial, cause), starting: None })
 }
 
-/// When a drain that begins now must be finished. `None` if it waits for all work on the node.
+/// When a drain that begins now must be finished. `None` for an idle Ray node, which has nothing to finish.
 fn drain_deadline(draft: &Draft<'_>, serial: Serial, cause: RemovalCause) -> Option<Timestamp> {
     let policy = &draft.snapshot.policy;
     let now = draft.snapshot.now;
-    // Saving money is no reason to interrupt a Ray task.
-    if (cause.is_idle() || cause == RemovalCause::Consolidated) && policy.kubernetes().is_none() {
+    if cause.is_idle() && policy.kubernetes().is_none() {
         return None;
     }
 

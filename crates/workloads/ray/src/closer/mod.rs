@@ -1,0 +1,189 @@
+//! Closes and reopens Ray nodes. A *closed* node is resized to the CPUs that it has in use, so it takes no new work.
+//! The CPUs that a task frees become available again, so a background task repeats the resize.
+//!
+//! The rest of Ostler never sees the reduced size: [`annotate_nodes`] restores the full one in each observation.
+
+pub(crate) mod idle_times;
+pub(crate) mod records;
+mod round;
+
+use crate::config::Config;
+use crate::connection::GcsClient;
+use crate::raylets::Raylets;
+use ostler_model::{Closing, ClosingState, Node, NodeId, NodeStatus};
+use ostler_workload::WorkloadError;
+use parking_lot::Mutex;
+use records::Records;
+use round::Round;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout};
+
+/// The pause between rounds while closed nodes have CPUs in use. A new task can start on freed CPUs for this long.
+const SHORT_PAUSE: Duration = Duration::from_millis(200);
+/// Each closed node with CPUs in use lengthens the pause by this much, which limits the calls that the GCS gets.
+const PAUSE_PER_NODE: Duration = Duration::from_millis(5);
+/// The pause between rounds that examine all closed nodes.
+const LONG_PAUSE: Duration = Duration::from_secs(2);
+/// No round runs once the last observation is this old, as when this process is no longer the leader.
+const OBSERVATION_LIFETIME: Duration = Duration::from_secs(30);
+
+/// Keeps the nodes closed that the latest plan names, and reopens all others.
+#[derive(Debug)]
+pub(crate) struct Closer {
+    shared: Arc<Shared>,
+    /// The background task. It starts with the first plan, so that a restart reopens nothing before that.
+    task: Mutex<Option<JoinHandle<()>>>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    config: Config,
+    wanted: Mutex<BTreeSet<NodeId>>,
+    cluster: Mutex<Option<ObservedCluster>>,
+    /// Notified when `wanted` changes.
+    changed: Notify,
+    /// See [`Round::reopened_at`]. The lock also keeps rounds from overlapping.
+    reopened_at: tokio::sync::Mutex<BTreeMap<NodeId, Instant>>,
+}
+
+/// What the closer needs from the latest observation.
+#[derive(Debug, Clone)]
+pub(crate) struct ObservedCluster {
+    pub(crate) at: Instant,
+    pub(crate) gcs_client: GcsClient,
+    pub(crate) raylets: Arc<Raylets>,
+    pub(crate) has_records: bool,
+    /// Whether another autoscaler launches the cluster's nodes. The closed nodes may then be those of another Ostler.
+    pub(crate) has_other_autoscaler: bool,
+}
+
+impl Closer {
+    pub(crate) fn new(config: Config) -> Self {
+        let shared = Shared {
+            config,
+            wanted: Mutex::default(),
+            cluster: Mutex::default(),
+            changed: Notify::new(),
+            reopened_at: Default::default(),
+        };
+        Self { shared: Arc::new(shared), task: Mutex::default() }
+    }
+
+    pub(crate) fn update_cluster(&self, cluster: ObservedCluster) {
+        *self.shared.cluster.lock() = Some(cluster);
+    }
+
+    /// Sets the nodes that should be closed.
+    pub(crate) fn set_closed(&self, nodes: &[NodeId]) {
+        let nodes: BTreeSet<NodeId> = nodes.iter().cloned().collect();
+        let previous = std::mem::replace(&mut *self.shared.wanted.lock(), nodes.clone());
+        if previous != nodes {
+            self.shared.changed.notify_one();
+        }
+
+        let is_in_charge =
+            self.shared.cluster.lock().as_ref().is_some_and(|cluster| !cluster.has_other_autoscaler);
+        if is_in_charge {
+            self.task.lock().get_or_insert_with(|| tokio::spawn(run_rounds(self.shared.clone())));
+        }
+    }
+
+    /// Stops closing nodes, and reopens all that are closed. Does nothing if only another autoscaler has been in charge.
+    pub(crate) async fn reopen_all(&self) -> Result<(), WorkloadError> {
+        self.shared.wanted.lock().clear();
+        let task = self.task.lock().take();
+        let Some(cluster) = self.shared.cluster.lock().clone() else { return Ok(()) };
+        if task.is_none() && cluster.has_other_autoscaler {
+            return Ok(());
+        }
+
+        // A round in progress finishes first, so that none of its resizes arrives after the reopening.
+        let result = self.shared.run_round(&cluster, false).await;
+        if let Some(task) = task {
+            task.abort();
+        }
+        result.map(drop)
+    }
+}
+
+impl Drop for Closer {
+    fn drop(&mut self) {
+        if let Some(task) = self.task.get_mut() {
+            task.abort();
+        }
+    }
+}
+
+impl Shared {
+    async fn run_round(
+        &self,
+        cluster: &ObservedCluster,
+        skips_empty_nodes: bool,
+    ) -> Result<Records, WorkloadError> {
+        let mut reopened_at = self.reopened_at.lock().await;
+        let wanted = self.wanted.lock().clone();
+        let round = Round {
+            config: &self.config,
+            gcs_client: &cluster.gcs_client,
+            raylets: &cluster.raylets,
+            wanted: &wanted,
+            reopened_at: &mut reopened_at,
+            skips_empty_nodes,
+        };
+        let limit = self.config.call_timeout;
+        let timed_out =
+            || crate::error::timed_out(&self.config.address, "a call to close or reopen nodes", limit);
+        timeout(limit, round.run()).await.map_err(|_| timed_out())?
+    }
+}
+
+/// Runs rounds until the task is aborted. No call is made while no node is closed or should be.
+async fn run_rounds(shared: Arc<Shared>) {
+    let mut last_full_round_at = Instant::now();
+    let mut records = Records::new();
+    loop {
+        let cluster = shared.cluster.lock().clone();
+        let has_work = !records.is_empty() || !shared.wanted.lock().is_empty();
+        if let Some(cluster) = cluster
+            && (has_work || cluster.has_records)
+            && cluster.at.elapsed() < OBSERVATION_LIFETIME
+        {
+            let is_full_round = last_full_round_at.elapsed() >= LONG_PAUSE;
+            if is_full_round {
+                last_full_round_at = Instant::now();
+            }
+            match shared.run_round(&cluster, !is_full_round).await {
+                Ok(updated) => records = updated,
+                Err(error) => tracing::debug!(%error, "cannot close or reopen nodes"),
+            }
+        }
+
+        let in_use =
+            records.values().filter(|record| record.left.is_some_and(|left| !left.is_zero())).count();
+        let pause = if in_use == 0 { LONG_PAUSE } else { SHORT_PAUSE + PAUSE_PER_NODE * in_use as u32 };
+        let _ = timeout(pause, shared.changed.notified()).await;
+    }
+}
+
+/// Restores the full size of the nodes that have a record, and sets `closing` on those that are closed or could be.
+/// `raylets` is empty if Ostler cannot close any node.
+pub(crate) fn annotate_nodes(records: &Records, raylets: &Raylets, nodes: &mut [Node]) {
+    for node in nodes.iter_mut().filter(|node| node.status != NodeStatus::Dead) {
+        let reported = node.total.get("CPU");
+        let state = if let Some(record) = records.get(&node.id) {
+            let free = node.available.get("CPU") + record.cpus.saturating_sub(reported);
+            node.total.0.insert("CPU".into(), record.cpus);
+            node.available.0.insert("CPU".into(), free.min(record.cpus));
+            record.state()
+        } else if raylets.get(&node.id).is_some_and(|raylet| raylet.cpus == reported && !reported.is_zero()) {
+            ClosingState::Open
+        } else {
+            continue;
+        };
+        node.closing = Some(Closing { state, holds_results: false, largest_work: None });
+    }
+}

@@ -1,0 +1,17 @@
+# Ray retries a group that fitted only the closed GPU node when another node joins, so one should be launched.
+end: 25min
+providers:
+  cloud: {boots: 90s, stops: 60s}
+workloads:
+  main:
+    kind: ray
+    consolidate: true
+    pools:
+      cpu: {provider: cloud, resources: {CPU: 16, worker: 1}, max: 4, price: 0.77}
+      gpu: {provider: cloud, resources: {CPU: 48, GPU: 4}, max: 1, price: 5.67}
+timeline:
+  - {at: 0s, event: tasks, shape: {CPU: 1, GPU: 1}, lasts: 3min}
+  - {at: 2min, event: tasks, shape: {CPU: 2}, lasts: 2h}
+  - {at: 3min, event: tasks, shape: {CPU: 1, worker: 1}, lasts: 2h}
+  - {at: 20min, event: placement_group, count: 1, shape: {CPU: 8, GPU: 4}, lasts: 1h}
+expect: {reasons: [ray_node_closed, launch_gang], waiting: 0, failed: 0}
