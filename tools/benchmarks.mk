@@ -123,10 +123,10 @@ bench-libraries: ray-env ## Machine-seconds and time to the result of Data, Trai
 	$(bench-build) --bin ostler
 	$(SANDBOX) $(RAY)-libraries/bin/python tools/ray/libraries.py $(BENCH)/ostler $(if $(SMALLEST),--only tune --runs 1 --count 1 --seconds 3,$(RUNS:%=--runs %))
 
-bench-consolidation: ray-env ## Machine-seconds of a peak and a steady stream of tasks with `consolidate`, beside Ray's own autoscaler
+bench-consolidation: ray-env ## Machine-seconds of a stream of tasks and of a Tune sweep after a peak, with `consolidate` and beside Ray's own autoscaler (RUNS=N)
 	$(call step,building ostler)
 	$(bench-build) --bin ostler
-	$(SANDBOX) $(RAY)/bin/python tools/ray/consolidation.py $(BENCH)/ostler $(if $(SMALLEST),--smallest)
+	$(SANDBOX) $(RAY)-libraries/bin/python tools/ray/consolidation.py $(BENCH)/ostler $(if $(SMALLEST),--smallest,$(RUNS:%=--runs %))
 
 bench-prediction: ray-env ## Record a Ray job under Ray's own autoscaler, predict Ostler's machine time, and run it under Ostler
 	$(call step,building ostler)

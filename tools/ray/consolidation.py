@@ -1,4 +1,4 @@
-"""A peak and a steady stream of tasks, under Ostler with `consolidate` and under Ray's own autoscaler at the same time.
+"""A peak and the lighter work after it, under Ostler with `consolidate` and beside it under Ray's own autoscaler.
 
 Run it with `make bench-consolidation`, whose sandbox ends the clusters afterwards.
 """
@@ -7,28 +7,69 @@ import argparse
 import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from pathlib import Path
+from statistics import median
 
-from libraries import Cluster
+from libraries import Cluster, Outcome, compare
 
 IDLE_TIMEOUT = 15
-PROGRAM = """
+PEAK = """
 import ray, time
 from steady_stream import peak, stream
 ray.init()
 peak(nodes={nodes}, cpus=4)
-stream(lambda: time.sleep(3), cpus=1, at_once=2 * {nodes} - 1, goes_on=lambda count: count < {tasks})
 """
+STREAM = """
+stream(lambda: time.sleep(3) or bytes(200_000), cpus=1, at_once={at_once}, goes_on=lambda count: count < {count})
+"""
+SWEEP = """
+from library_programs import sweep
+sweep(trials={count}, at_once={at_once}, work=lambda: time.sleep(10))
+"""
+
+
+@dataclass(frozen=True)
+class Work:
+    """The work after the peak: `count` tasks or trials of one CPU, of which `at_once` run at a time."""
+
+    program: str
+    count: int
+    at_once: int
+
+
+WORK = {"stream": Work(STREAM, count=420, at_once=7), "sweep": Work(SWEEP, count=36, at_once=3)}
+
+
+def race(clusters: list[Cluster], name: str, program: str, runs: int) -> bool:
+    """Prints the figures of one kind of work. Returns whether their medians meet the goal."""
+    ours: list[Outcome] = []
+    rays: list[Outcome] = []
+    for _ in range(runs):
+        with ThreadPoolExecutor() as threads:
+            under_ostler, under_ray = threads.map(lambda cluster: cluster.measure_program(name, program), clusters)
+        ours.append(under_ostler)
+        rays.append(under_ray)
+
+    machine_seconds = [[outcome.machine_seconds for outcome in side] for side in (ours, rays)]
+    seconds_to_result = [[outcome.seconds_to_result for outcome in side] for side in (ours, rays)]
+    compare(f"{name}, machine-seconds", *machine_seconds)
+    compare(f"{name}, seconds to result", *seconds_to_result)
+    is_cheap = median(machine_seconds[0]) <= 0.7 * median(machine_seconds[1])
+    is_fast = median(seconds_to_result[0]) <= 1.05 * median(seconds_to_result[1])
+    return is_cheap and is_fast
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("ostler", type=Path)
     parser.add_argument("--smallest", action="store_true", help="only check that the benchmark runs")
+    parser.add_argument("--runs", type=int, default=1)
+    parser.add_argument("--only", choices=WORK)
     options = parser.parse_args()
 
     home = Path(tempfile.mkdtemp(prefix=""))
-    seconds, nodes, tasks = (3, 1, 1) if options.smallest else (IDLE_TIMEOUT, 4, 420)
+    seconds, nodes = (3, 1) if options.smallest else (IDLE_TIMEOUT, 4)
     clusters = [
         Cluster(home / "o", 6379, options.ostler.resolve(), seconds, cpus=4, consolidate=True),
         Cluster(home / "r", 6389, None, seconds, cpus=4),
@@ -36,17 +77,16 @@ def main() -> None:
     for cluster in clusters:
         cluster.start()
 
-    program = PROGRAM.format(nodes=nodes, tasks=tasks)
-    with ThreadPoolExecutor() as threads:
-        ours, rays = threads.map(lambda cluster: cluster.measure_program("stream", program), clusters)
-
-    print(f"{'':20}{'Ostler':>8}{'Ray':>8}")
-    print(f"{'machine-seconds':20}{ours.machine_seconds:8.0f}{rays.machine_seconds:8.0f}")
-    print(f"{'seconds to result':20}{ours.seconds_to_result:8.0f}{rays.seconds_to_result:8.0f}")
-    is_cheap = ours.machine_seconds <= 0.75 * rays.machine_seconds
-    is_fast = ours.seconds_to_result <= 1.05 * rays.seconds_to_result
-    if not options.smallest and not (is_cheap and is_fast):
-        sys.exit("The goal of 25% less machine time, with at most 5% more run time, is missed.")
+    print(f"{'median (range)':30}{'Ostler':20}Ray")
+    missed = []
+    for name in [options.only] if options.only else WORK:
+        work = WORK[name]
+        count = 1 if options.smallest else work.count
+        program = PEAK.format(nodes=nodes) + work.program.format(count=count, at_once=work.at_once)
+        if not race(clusters, name, program, options.runs):
+            missed.append(name)
+    if missed and not options.smallest:
+        sys.exit(f"The goal of 30% less machine time, with at most 5% more run time, is missed: {', '.join(missed)}.")
 
 
 if __name__ == "__main__":

@@ -37,6 +37,10 @@ def with_train(count: int, work: Work) -> int:
 
 
 def with_tune(count: int, work: Work) -> int:
+    return sweep(count, None, work)
+
+
+def sweep(trials: int, at_once: int | None, work: Work) -> int:
     from ray import tune
 
     def trial(config: dict[str, int]) -> dict[str, int]:
@@ -44,8 +48,12 @@ def with_tune(count: int, work: Work) -> int:
         return {"square": config["number"] ** 2}
 
     with tempfile.TemporaryDirectory() as storage:
-        space = {"number": tune.grid_search(range(1, count + 1))}
-        results = tune.Tuner(trial, param_space=space, run_config=tune.RunConfig(storage_path=storage, verbose=0)).fit()
+        results = tune.Tuner(
+            trial,
+            param_space={"number": tune.grid_search(range(1, trials + 1))},
+            tune_config=tune.TuneConfig(max_concurrent_trials=at_once),
+            run_config=tune.RunConfig(storage_path=storage, verbose=0),
+        ).fit()
         return sum(result.metrics["square"] for result in results)
 
 
