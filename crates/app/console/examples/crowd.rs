@@ -44,6 +44,7 @@ impl LargeCluster {
             instance_type: String::new(),
             activity: Vec::new(),
             is_stateful: false,
+            bundles: Default::default(),
             only_tasks: None,
             closing: None,
         }

@@ -217,6 +217,7 @@ fn ray(used: i64, waiting: u64) -> WorkloadState {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        bundles: Default::default(),
         only_tasks: None,
         closing: None,
     };

@@ -1,9 +1,11 @@
 //! Nodes as a workload reports them, in a form that Ray, Kubernetes and Polars share.
 
-use crate::id::{CloudId, NodeId, OfferingId};
+use crate::demand::Bundle;
+use crate::id::{CloudId, GangId, NodeId, OfferingId};
 use crate::label::Labels;
 use crate::quantity::Resources;
 use crate::time::Millis;
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
@@ -37,12 +39,15 @@ pub struct Node {
     /// Whether the node has, or may have, actors or bundles of a placement group. Ray only.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_stateful: bool,
+    /// The bundles that each placement group has on the node. Ray does not report their label selectors.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub bundles: BTreeMap<GangId, Vec<Bundle>>,
     /// Set if the node is known to hold only tasks: no actor, bundle, driver or object. Ostler queries this from Ray
     /// only if `consolidate` is enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub only_tasks: Option<RunningTasks>,
-    /// Set if Ostler has closed this Ray worker, or could. It cannot if Ray is too old, or somebody else has resized the
-    /// node.
+    /// Set if Ostler has closed this Ray worker, or could. It cannot if Ray is too old, or if somebody else has resized
+    /// the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closing: Option<Closing>,
 }

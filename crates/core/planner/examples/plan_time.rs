@@ -288,6 +288,7 @@ fn node(n: usize, is_dead: bool, resources: &Resources) -> Node {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        bundles: Default::default(),
         only_tasks: None,
         closing: None,
     }

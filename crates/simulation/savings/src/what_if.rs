@@ -229,6 +229,7 @@ impl WhatIfCluster {
                 instance_type: String::new(),
                 activity: Vec::new(),
                 is_stateful: false,
+                bundles: Default::default(),
                 only_tasks: None,
                 closing: None,
             });

@@ -234,6 +234,7 @@ fn to_node(machine: &CloudInstance, draining: &BTreeSet<NodeId>) -> Node {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        bundles: Default::default(),
         only_tasks: None,
         closing: None,
     }

@@ -7,6 +7,7 @@
 //! `request_resources`. A node's `cloud` is the provider's id of its machine, and its `offering` is its Ray node type.
 
 use crate::proto::autoscaler as ray;
+use crate::raylets::GROUP_RESOURCE_INFIX;
 use ostler_model::{
     Bundle, CloudId, Demand, ExplicitRequest, Gang, GangId, Labels, Millis, Node, NodeId, NodeStatus,
     OfferingId, Operator, Quantity, Resources, Selector, Shape, Strategy, Task, Term, Topology,
@@ -112,6 +113,7 @@ fn convert_node(node: ray::NodeState) -> Result<Node, String> {
         id: NodeId::new(id),
         head: total.0.contains_key(HEAD_RESOURCE),
         is_stateful: has_bundles,
+        bundles: parse_bundles(&total),
         only_tasks: None,
         closing: None,
         status,
@@ -125,6 +127,26 @@ fn convert_node(node: ray::NodeState) -> Result<Node, String> {
         instance_type: node.instance_type_name,
         activity: node.node_activity,
     })
+}
+
+/// Reads a node's bundles from its total resources. `CPU_group_2_ID` has the CPUs of bundle 2 of the group `ID`.
+fn parse_bundles(total: &Resources) -> BTreeMap<GangId, Vec<Bundle>> {
+    let mut shapes: BTreeMap<(&str, &str), Shape> = BTreeMap::new();
+    for (name, amount) in total.iter().filter(|(name, _)| !name.starts_with(BUNDLE_RESOURCE_PREFIX)) {
+        // A name without an index has the sum of the group's bundles on the node.
+        if let Some((resource, suffix)) = name.rsplit_once(GROUP_RESOURCE_INFIX)
+            && let Some((index, group)) = suffix.split_once('_')
+            && index.parse::<u32>().is_ok()
+        {
+            shapes.entry((group, index)).or_default().resources.0.insert(resource.into(), amount);
+        }
+    }
+
+    let mut bundles: BTreeMap<GangId, Vec<Bundle>> = BTreeMap::new();
+    for ((group, _), shape) in shapes {
+        bundles.entry(GangId::new(group)).or_default().push(Bundle { shape, count: 1 });
+    }
+    bundles
 }
 
 fn convert_status(number: i32) -> NodeStatus {

@@ -157,28 +157,15 @@ impl NodeSample {
             node.only_tasks = Some(self.tasks.clone());
         }
 
-        let mut largest_work = largest_bundle(&node.total);
-        largest_work.raise_to(&self.tasks.largest);
+        let mut largest_work = self.tasks.largest.clone();
+        for bundle in node.bundles.values().flatten() {
+            largest_work.raise_to(&bundle.shape.resources);
+        }
         if let Some(closing) = &mut node.closing {
             closing.holds_results = holds_results;
             closing.largest_work = self.lasting_work.is_none().then_some(largest_work);
         }
     }
-}
-
-/// For each resource, the largest amount that one bundle reserves on a node with these totals.
-fn largest_bundle(total: &Resources) -> Resources {
-    let mut largest = Resources::default();
-    for (name, amount) in total.iter() {
-        // Only the resources of single bundles have an index before the group's id. `bundle` is Ray's own marker.
-        if let Some((resource, suffix)) = name.rsplit_once(GROUP_RESOURCE_INFIX)
-            && suffix.contains('_')
-            && resource != "bundle"
-        {
-            largest.raise_to(&[(resource, amount)].into_iter().collect());
-        }
-    }
-    largest
 }
 
 /// The resources that are allocated to a worker, each summed over its instances (such as single GPUs). Those within a

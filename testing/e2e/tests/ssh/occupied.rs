@@ -52,6 +52,7 @@ pub(crate) fn node(id: &str, cloud: Option<&str>, address: &str) -> Node {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        bundles: Default::default(),
         only_tasks: None,
         closing: None,
     }

@@ -147,6 +147,7 @@ mod tests {
             id: id.into(),
             head: false,
             is_stateful: false,
+            bundles: Default::default(),
             only_tasks: None,
             closing: None,
             status: NodeStatus::Idle,

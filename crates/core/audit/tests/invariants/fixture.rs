@@ -104,6 +104,7 @@ pub(super) fn node(id: &str, status: NodeStatus) -> Node {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        bundles: Default::default(),
         only_tasks: None,
         closing: None,
     }

@@ -513,6 +513,7 @@ fn node(id: &str, pool: Option<&str>, cloud: Option<&str>, words: &Words<'_>) ->
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        bundles: Default::default(),
         only_tasks: None,
         closing: None,
     }

@@ -72,6 +72,7 @@ fn join(state: &mut WorkloadState, instances: &[Instance], offerings: &[ostler_m
             instance_type: String::new(),
             activity: Vec::new(),
             is_stateful: false,
+            bundles: Default::default(),
             only_tasks: None,
             closing: None,
         });

@@ -65,6 +65,7 @@ async fn a_deletion_has_the_name_and_the_labels_of_the_node() {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        bundles: Default::default(),
         only_tasks: None,
         closing: None,
     };

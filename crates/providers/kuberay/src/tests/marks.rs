@@ -56,6 +56,7 @@ impl Sidecar {
             instance_type: String::new(),
             activity: Vec::new(),
             is_stateful: self.has_actors,
+            bundles: Default::default(),
             only_tasks: None,
             closing: None,
         };

@@ -205,6 +205,7 @@ fn foreign_node(id: &str, address: &str) -> Node {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        bundles: Default::default(),
         only_tasks: None,
         closing: None,
     }

@@ -384,6 +384,7 @@ fn worker_node(id: &CloudId, worker: &Worker) -> Node {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        bundles: Default::default(),
         only_tasks: None,
         closing: None,
     }

@@ -226,9 +226,10 @@ impl Cluster for SimRay {
 
         let mut nodes: Vec<Node> = Vec::with_capacity(self.nodes.len());
         nodes.extend(self.nodes.values().filter_map(|node| node.observe(now)));
-        let bundle_hosts = work::nodes_with_bundles(&self.work);
+        let mut bundles = work::bundles_by_node(&self.work);
         for node in nodes.iter_mut().filter(|node| node.status != NodeStatus::Dead) {
-            node.is_stateful = bundle_hosts.contains(&node.id);
+            node.bundles = bundles.remove(&node.id).unwrap_or_default();
+            node.is_stateful = !node.bundles.is_empty();
         }
 
         if self.reports_tasks {
@@ -270,7 +271,7 @@ impl Cluster for SimRay {
         if !self.faults.is_head_reachable(now) {
             return Err(unreachable("the head does not answer"));
         }
-        let has_bundles = work::nodes_with_bundles(&self.work).contains(id);
+        let has_bundles = work::bundles_by_node(&self.work).contains_key(id);
         // A node that the GCS does not know has nothing to drain.
         let Some(node) = self.nodes.get_mut(id).filter(|node| node.hidden_until <= now) else {
             return Ok(DrainResponse::Accepted);

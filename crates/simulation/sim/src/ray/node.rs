@@ -242,6 +242,7 @@ impl SimRayNode {
             instance_type: String::new(),
             activity: Vec::new(),
             is_stateful: false,
+            bundles: Default::default(),
             only_tasks: None,
             closing: can_be_closed.then_some(Closing { state, holds_results: false, largest_work: None }),
         })

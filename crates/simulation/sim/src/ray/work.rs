@@ -10,7 +10,7 @@ use ostler_model::{
     Bundle, Demand, ExplicitRequest, Gang, GangId, Labels, Millis, NodeId, Operator, Quantity, Resources,
     RunningTasks, Selector, Shape, Strategy, Task, Term, Timestamp,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// One task, placement group or `request_resources` call. Work that loses its node is retried from the start.
 #[derive(Debug, Clone)]
@@ -152,7 +152,7 @@ pub(super) fn demand(work: &[Work], first_unfinished: usize, submitted_by: Times
         match &work.kind {
             WorkKind::Task(shape) => *tasks.entry(shape).or_insert(0) += 1,
             WorkKind::PlacementGroup { strategy, shape, count } => gangs.push(Gang {
-                id: GangId::new(format!("gang-{index}")),
+                id: gang_id(index),
                 strategy: *strategy,
                 bundles: vec![Bundle { shape: shape.clone(), count: *count }],
                 fallbacks: Vec::new(),
@@ -179,16 +179,24 @@ fn packed_amount(name: &str, amount: Quantity, count: u64) -> Quantity {
     Quantity::ONE.times(count.div_ceil(u64::try_from(bundles_per_accelerator).unwrap_or(1)))
 }
 
-/// The nodes that have a bundle of a placement group.
-pub(super) fn nodes_with_bundles(all_work: &[Work]) -> BTreeSet<&NodeId> {
-    let mut nodes = BTreeSet::new();
-    for work in all_work {
-        if let (WorkKind::PlacementGroup { .. }, WorkState::Running { hosts, .. }) = (&work.kind, &work.state)
-        {
-            nodes.extend(hosts);
+/// The id of the placement group that is entry `index` of the cluster's work.
+fn gang_id(index: usize) -> GangId {
+    GangId::new(format!("gang-{index}"))
+}
+
+/// For each node with bundles, those of each placement group.
+pub(super) fn bundles_by_node(all_work: &[Work]) -> BTreeMap<&NodeId, BTreeMap<GangId, Vec<Bundle>>> {
+    let mut by_node: BTreeMap<&NodeId, BTreeMap<GangId, Vec<Bundle>>> = BTreeMap::new();
+    for (index, work) in all_work.iter().enumerate() {
+        let WorkKind::PlacementGroup { shape, .. } = &work.kind else { continue };
+        let WorkState::Running { hosts, .. } = &work.state else { continue };
+        for on_host in hosts.chunk_by(|a, b| a == b) {
+            let shape = Shape { resources: shape.resources.clone(), selectors: Vec::new() };
+            let bundles = by_node.entry(&on_host[0]).or_default().entry(gang_id(index)).or_default();
+            bundles.push(Bundle { shape, count: on_host.len() as u64 });
         }
     }
-    nodes
+    by_node
 }
 
 /// The tasks and bundles that run on one node.

@@ -1,5 +1,5 @@
-//! Infers the tasks of a Ray cluster from a recording, which shows only what is pending and how much of each node is in
-//! use.
+//! Infers the tasks of a Ray cluster from a recording, which shows only what is pending, which placement groups run,
+//! and how much of each node is in use.
 //!
 //! Work that is no longer pending has started. If the resources in use do not cover all running tasks of a shape, the
 //! oldest of them have ended. Resources that no such task explains are split into tasks of known shapes, or else into
@@ -13,7 +13,7 @@ use super::nodes::NodeTracker;
 use super::timing::time_between;
 use crate::ray::WorkKind;
 use ostler_model::{Demand, ExplicitRequest, Gang, GangId, Millis, NodeId, Quantity, Resources, Shape};
-use ostler_wire::changes::Frame;
+use ostler_wire::changes::{Delta, Frame};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -138,6 +138,8 @@ pub(super) struct TaskTracker {
     tasks: BTreeMap<Shape, ShapeTasks>,
     /// The pending and the running placement groups.
     gangs: BTreeMap<GangId, (Gang, Batch)>,
+    /// The placement groups that the nodes last reported. Always empty in a recording of release 0.6.0.
+    running_gangs: BTreeMap<GangId, Gang>,
     /// The calls of `request_resources` that are in force, each with the time at which it was made.
     explicit_requests: Vec<(ExplicitRequest, Millis)>,
     /// Since when work has been pending without a new node appearing.
@@ -160,7 +162,7 @@ impl TaskTracker {
         if has_new_node && let Some(since) = self.pending_since.take() {
             self.history.lead_times.push(time_between(since, now.at));
         }
-        if frame.used.is_empty() && frame.demand.is_none() {
+        if frame.used.is_empty() && frame.gangs.is_empty() && frame.demand.is_none() {
             return;
         }
 
@@ -171,6 +173,7 @@ impl TaskTracker {
         if let Some(demand) = frame.demand {
             self.set_demand(now, demand);
         }
+        self.read_running_gangs(now.at, frame.gangs, frame.is_whole);
 
         // Each step takes the resources that it can explain, and leaves the rest to the next.
         let mut unexplained =
@@ -200,6 +203,29 @@ impl TaskTracker {
         self.demand = demand;
     }
 
+    /// Ends the placement groups that the nodes no longer report, and begins to track those that were never pending.
+    /// Guessed tasks cannot stand for such a group, because Ray chooses other nodes for tasks than for bundles.
+    fn read_running_gangs(&mut self, at: Millis, changes: Delta<GangId, Gang>, is_whole: bool) {
+        for id in changes.removed_keys(&self.running_gangs, is_whole) {
+            self.running_gangs.remove(&id);
+            // A group that has lost its nodes is pending again.
+            let is_pending = self.demand.gangs.iter().any(|waiting| waiting.id == id);
+            if !is_pending && let Some((gang, batch)) = self.gangs.remove(&id) {
+                self.history.add_gang(&gang, batch, WorkEnd::Finished(at));
+            }
+        }
+
+        for (id, running) in changes.set {
+            let batch = Batch { count: 1, arrived_at: at, started_at: Some(at), is_guessed: false };
+            let (gang, _) = self.gangs.entry(id.clone()).or_insert_with(|| (running.clone(), batch));
+            // The nodes of one group do not report their bundles at the same moment.
+            if bundle_count(&running) > bundle_count(gang) {
+                gang.clone_from(&running);
+            }
+            self.running_gangs.insert(id, running);
+        }
+    }
+
     /// Starts the placement groups that are no longer pending, and ends those whose bundles are no longer in use.
     fn update_gangs(&mut self, at: Millis, unexplained: &mut UsedResources) {
         for (id, (gang, mut batch)) in std::mem::take(&mut self.gangs) {
@@ -209,7 +235,7 @@ impl TaskTracker {
             }
 
             batch.started_at.get_or_insert(at);
-            if unexplained.take_gang(&gang) {
+            if unexplained.take_gang(&gang) || self.running_gangs.contains_key(&id) {
                 self.gangs.insert(id, (gang, batch));
             } else {
                 self.history.add_gang(&gang, batch, WorkEnd::Finished(at));
@@ -402,6 +428,10 @@ impl UsedResources {
         *self = rest;
         true
     }
+}
+
+fn bundle_count(gang: &Gang) -> u64 {
+    gang.bundles.iter().fold(0, |sum, bundle| sum.saturating_add(bundle.count))
 }
 
 fn requests_nothing(shape: &Resources) -> bool {

@@ -115,6 +115,24 @@ timeline:
     );
 }
 
+/// No trial is ever pending. Replayed as tasks, the trials would share a few nodes, and the bill would be too low.
+#[test]
+fn trials_after_a_peak() {
+    predicts_its_bill(
+        "end: 1h
+providers: {cloud: {boots: 30s, stops: 0s}}
+workloads:
+  tune:
+    kind: ray
+    pools:
+      cpu: {provider: cloud, resources: {CPU: 16}, max: 9, price: 0.8}
+timeline:
+  - {at: 1min, event: placement_group, count: 9, shape: {CPU: 16}, lasts: 5min}
+  - {at: 7min, every: 30s, event: placement_group, count: 1, shape: {CPU: 2}, lasts: 265s}
+",
+    );
+}
+
 /// A day with spot and Arm nodes, a fixed system group and a pool at its maximum. Some pods have no requests, are resized
 /// or have local data. Some nodes fail, are replaced or are protected.
 fn ordinary_day(seed: u64) -> String {

@@ -6,8 +6,8 @@ use ostler_model::kube::{
     CapacityBuffer, Cluster, DaemonSetTemplate, DisruptionBudget, Eviction, KubeNode, Pod, PodSpec,
 };
 use ostler_model::{
-    Demand, Labels, Node, NodeId, NodeStatus, Offering, OfferingId, Policy, Quantity, Resources, SpecIx,
-    Timestamp, WorkloadState,
+    Bundle, Demand, Gang, GangId, Labels, Node, NodeId, NodeStatus, Offering, OfferingId, Policy, Quantity,
+    Resources, Shape, SpecIx, Strategy, Timestamp, WorkloadState,
 };
 use ostler_planner::Snapshot;
 use std::collections::BTreeMap;
@@ -38,6 +38,7 @@ pub struct Differ {
     workers: BTreeMap<NodeId, Worker>,
     used: BTreeMap<NodeId, Resources>,
     busy: BTreeMap<NodeId, bool>,
+    gangs: BTreeMap<GangId, Gang>,
     demand: Option<Demand>,
     /// The number of workers that a Polars cluster requests.
     target: Option<u32>,
@@ -195,6 +196,7 @@ impl Differ {
             Delta::update(&mut self.used, live_nodes().map(|node| (node.id.clone(), used_resources(node))));
         let busy = live_nodes().map(|node| (node.id.clone(), node.status == NodeStatus::Running));
         frame.busy = Delta::update(&mut self.busy, busy);
+        frame.gangs = Delta::update(&mut self.gangs, running_gangs(live_nodes()));
 
         // Drop Ray's description of each placement group (`gang`), which is only for display.
         let mut demand = state.demand.clone();
@@ -242,7 +244,49 @@ fn used_resources(node: &Node) -> Resources {
 
 /// The capacity of `node`, without the resources that Ray adds implicitly.
 fn declared_resources(node: &Node) -> impl Iterator<Item = (&Arc<str>, Quantity)> {
-    let is_implicit =
-        |name: &str| name.starts_with("node:") || name.contains("_group_") || name == "object_store_memory";
-    node.total.iter().filter(move |(name, _)| !is_implicit(name))
+    node.total.iter().filter(|(name, _)| !is_implicit(name))
+}
+
+/// Whether Ray adds this resource to a node by itself.
+fn is_implicit(resource: &str) -> bool {
+    resource.starts_with("node:") || resource.contains("_group_") || resource == "object_store_memory"
+}
+
+/// The bundles of one placement group, over all nodes.
+#[derive(Default)]
+struct PlacedBundles {
+    counts: BTreeMap<Shape, u64>,
+    nodes: u64,
+}
+
+/// The placement groups that have bundles on the nodes. Ray reports the strategy only of a pending group, so a group
+/// with a node for each of its bundles is taken for `SPREAD`, and any other for `PACK`.
+fn running_gangs<'a>(nodes: impl Iterator<Item = &'a Node>) -> BTreeMap<GangId, Gang> {
+    let mut placed: BTreeMap<&GangId, PlacedBundles> = BTreeMap::new();
+    for (id, bundles) in nodes.flat_map(|node| &node.bundles) {
+        let group = placed.entry(id).or_default();
+        group.nodes += 1;
+        for bundle in bundles {
+            let mut shape = bundle.shape.clone();
+            shape.resources.0.retain(|name, _| !is_implicit(name));
+            if !shape.resources.0.is_empty() {
+                *group.counts.entry(shape).or_default() += bundle.count;
+            }
+        }
+    }
+
+    let mut gangs = BTreeMap::new();
+    for (id, PlacedBundles { counts, nodes }) in placed {
+        let is_spread = nodes > 1 && nodes == counts.values().sum::<u64>();
+        let gang = Gang {
+            id: id.clone(),
+            strategy: if is_spread { Strategy::Spread } else { Strategy::Pack },
+            bundles: counts.into_iter().map(|(shape, count)| Bundle { shape, count }).collect(),
+            fallbacks: Vec::new(),
+            details: String::new(),
+            topology: None,
+        };
+        gangs.insert(id.clone(), gang);
+    }
+    gangs
 }

@@ -11,7 +11,7 @@ pub use file::{ClusterIdentity, EXTENSION, Header, Reader, Writer};
 
 use ostler_model::kube::{CapacityBuffer, DaemonSetTemplate, DisruptionBudget, KubeNode, Pod, PodSpec};
 use ostler_model::{
-    Demand, Labels, NodeId, Offering, OfferingId, Policy, Resources, Timestamp, WorkloadPolicy,
+    Demand, Gang, GangId, Labels, NodeId, Offering, OfferingId, Policy, Resources, Timestamp, WorkloadPolicy,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -125,6 +125,9 @@ pub struct Frame {
     /// Whether Ray reports each live node as busy. Actors and objects keep a node busy without using its resources.
     #[serde(skip_serializing_if = "Delta::is_empty")]
     pub busy: Delta<NodeId, bool>,
+    /// The running placement groups of a Ray cluster. Release 0.6.0 neither writes nor reads them.
+    #[serde(skip_serializing_if = "Delta::is_empty")]
+    pub gangs: Delta<GangId, Gang>,
     /// The complete pending demand of a Ray cluster, if it changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub demand: Option<Demand>,
@@ -164,6 +167,7 @@ impl Frame {
         self.workers.advance(next.workers);
         self.used.advance(next.used);
         self.busy.advance(next.busy);
+        self.gangs.advance(next.gangs);
     }
 }
 

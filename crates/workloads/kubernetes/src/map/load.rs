@@ -116,6 +116,7 @@ pub(super) fn workload_node(
         activity: load.activity(unreadable_pod),
         // The last two fields describe Ray nodes.
         is_stateful: false,
+        bundles: Default::default(),
         only_tasks: None,
         closing: None,
     }

@@ -24,6 +24,11 @@ fn text(state: &WorkloadState) -> String {
         let head = if n.head { " head" } else { "" };
         let _ = write!(out, "node {id} {cloud} {pool}{head} {:?} idle {}: {}", n.status, n.idle, n.available);
         let _ = writeln!(out, " of {}; {:?} {:?}", n.total, n.labels, n.activity);
+        for (group, bundles) in &n.bundles {
+            for bundle in bundles {
+                let _ = writeln!(out, "  bundle of {group}: {}", bundle.shape);
+            }
+        }
     }
     for t in &state.demand.tasks {
         let _ = writeln!(out, "task {} x {} selectors {}", t.count, t.shape, t.shape.selectors.len());
@@ -274,4 +279,21 @@ fn bundles_with_labels_win_and_the_others_are_fallbacks() {
               or 2 x CPU 1 where zone in (b)
         "#]],
     );
+}
+
+#[test]
+fn bundles_are_read_from_the_resources_that_ray_derives_from_them() {
+    let mut node = worker(1, "cpu", 4.0, NodeStatus::Running);
+    let derived = [
+        ("CPU_group_ab", 3.0),
+        ("CPU_group_0_ab", 1.0),
+        ("CPU_group_1_ab", 2.0),
+        ("my_group_size_group_1_ab", 5.0),
+        ("bundle_group_0_ab", 1000.0),
+        ("my_group_size_max", 7.0),
+    ];
+    node.total_resources = derived.map(|(name, amount)| (name.to_owned(), amount)).into();
+    let text = text(&workload_state(nodes(vec![node])));
+    let bundles: Vec<_> = text.lines().skip(1).collect();
+    assert_eq!(bundles, ["  bundle of ab: CPU 1", "  bundle of ab: CPU 2, my_group_size 5"]);
 }
