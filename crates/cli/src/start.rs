@@ -158,12 +158,12 @@ pub(crate) fn stop(args: &StopArgs, out: &mut Output) -> Result<Exit, CliError> 
     {
         return Ok(Exit::Success);
     }
-    restart_saved_monitor(args, &configuration, out)?;
 
-    // Ostler reopens its closed Ray nodes as it exits, unless it has crashed.
-    let reopened = build_runtime()?
-        .block_on(ostler_daemon::reopen_ray_nodes(&configuration))
-        .map_err(CliError::daemon)?;
+    // Ostler reopens its closed Ray nodes as it exits, unless it has crashed. Ray's autoscaler should find them open,
+    // but must start even if that fails.
+    let reopened = build_runtime()?.block_on(ostler_daemon::reopen_ray_nodes(&configuration));
+    restart_saved_monitor(args, &configuration, out)?;
+    let reopened = reopened.map_err(CliError::daemon)?;
     if reopened > 0 {
         out.line(&format!("reopened closed Ray nodes: {reopened}"))?;
     }

@@ -126,8 +126,7 @@ impl RayWorkload {
         request: &DrainRequest,
     ) -> Result<Option<&'static str>, WorkloadError> {
         // Unless Ostler closes nodes, an idle one is left to Ray's check, as under Ray's own autoscaler. Mandatory drains
-        // go ahead regardless.
-        // Before the first status update, as after a restart, it is not known yet whether Ostler closes nodes.
+        // go ahead regardless. Before the first status update, as after a restart, Ostler may be closing nodes.
         let raylet = self.raylets.lock().get(node).cloned();
         let may_close_nodes = self.task_scanner.lock().is_some()
             || (raylet.is_some() && self.last_generation.load(Ordering::Relaxed) == 0);
@@ -401,7 +400,9 @@ impl Workload for RayWorkload {
         if self.last_generation.load(Ordering::Relaxed) == 0 {
             return;
         }
-        if let Err(error) = self.closer.reopen_all().await {
+        if self.closer.is_running()
+            && let Err(error) = self.closer.reopen_all().await
+        {
             tracing::warn!(%error, "closed nodes may stay closed, see docs/reference/ray.md");
         }
         self.report_max_resources(None).await;

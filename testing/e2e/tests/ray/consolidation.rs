@@ -3,7 +3,7 @@
 
 use ostler_e2e::{Gate, World, alone, pools, step};
 use ostler_testkit::project;
-use ostler_testkit::ray::{Cluster, NEWEST, OLDEST, Options, WITH_LIBRARIES};
+use ostler_testkit::ray::{Cluster, NEWEST, OLDEST, Options, WITH_LIBRARIES, wait_for};
 use std::time::Duration;
 
 const HELPERS: &str = "
@@ -65,12 +65,12 @@ fn a_stream_leaves_one_node_and_loses_no_result() {
 
 const LAST_RESULTS: &str = "
 @ray.remote(num_cpus=6, max_retries=0)
-def work():
+def work(name):
+    open(END + name, 'w').close()
     gate()
     return bytes(LARGE)
-results = [work.remote() for _ in range(2)]
-wait_for_cpus(lambda cpus: cpus == 12)
-while ray.available_resources().get('CPU'): time.sleep(0.2)
+results = [work.remote(name) for name in 'ab']
+while not all(os.path.exists(END + name) for name in 'ab'): time.sleep(0.2)
 print('at work', flush=True)
 ray.wait(results, num_returns=2, fetch_local=False)
 time.sleep(10)
@@ -89,7 +89,7 @@ fn a_lower_maximum_loses_no_result_with_the_defaults() {
     world.ostler.wait_for_entry("ray_node_closed");
     gate.open();
     world.finish(driver);
-    world.ostler.wait_for_entry("removed_max_total");
+    world.ostler.wait_for_entry("removed_max_per_pool");
 }
 
 /// A worker on the first node has started a task on the head. The other node has an actor without resources.
@@ -157,22 +157,87 @@ fn a_restarted_ostler_keeps_bundles_and_reopens_their_node_for_a_group() {
     assert_eq!(world.ostler.count("launch_gang"), 2, "only the nodes of the peak are launched");
 }
 
+/// The program with which the manual reopens nodes by hand.
+fn reopening_by_hand() -> String {
+    let page = std::fs::read_to_string(project("docs/reference/ray.md")).unwrap();
+    let (_, section) = page.split_once("### While Ostler is not running").expect("the section");
+    let (_, program) = section.split_once("```python\n").expect("a program");
+    program.split("```").next().unwrap().to_owned()
+}
+
+/// Prints a numbered line whenever one of the two nodes is closed or reopened.
+const CHANGES: &str = "
+peak(2, 6)
+small = placement_group([{'CPU': 1}] * 2, strategy='STRICT_SPREAD')
+for change in range(1, 100):
+    wait_for_cpus(lambda cpus: cpus == 7)
+    print(f'closed {change}', flush=True)
+    wait_for_cpus(lambda cpus: cpus == 12)
+    print(f'reopened {change}', flush=True)";
+
 #[test]
-fn stop_reopens_the_nodes_of_a_crashed_ostler() {
+fn no_node_stays_closed_when_ostler_stops_scaling() {
     let _alone = alone();
     let cluster = Cluster::start(Options::of(NEWEST));
-    let mut world = start(&cluster);
-    let gate = Gate::new(&cluster, "work");
-    let mut driver = cluster.start_driver(&script(&gate, BUNDLES));
-    driver.wait_until_said("closed");
+    let own_file = |shadow: bool| {
+        let workload = format!("{{kind: ray, cluster_yaml: cluster.yaml, shadow: {shadow}}}");
+        format!("api: {{admin_token_file: admin}}\nworkloads: {{e2e: {workload}}}")
+    };
+    let token = cluster.dir().join("admin");
+    std::fs::write(&token, "a-token-that-is-long-enough").unwrap();
+    let mut world = World::prepare(&cluster, &cluster_file(&cluster, 2, true));
+    world.ostler.use_own_file(&own_file(false));
+    world.ostler.start();
+    let mut driver = cluster.start_driver(&script(&Gate::new(&cluster, "work"), CHANGES));
+    let file = cluster.dir().join("ostler.yaml");
+    let address = cluster.address();
+    let store = cluster.dir().join("ostler.db");
+    let stop =
+        ["stop", "-f", file.to_str().unwrap(), "--address", &address, "--store", store.to_str().unwrap()];
 
+    step("a pause");
+    driver.wait_until_said("closed 1");
+    let paused = world.ostler.call(&["pause", "--token-file", token.to_str().unwrap()]);
+    assert_eq!(paused.code, Some(0), "{paused:?}");
+    driver.wait_until_said("reopened 1");
+    world.ostler.call(&["resume", "--token-file", token.to_str().unwrap()]);
+
+    step("a stop");
+    driver.wait_until_said("closed 2");
+    let stopped = world.ostler.call(&stop);
+    assert!(!stopped.out.contains("reopened"), "Ostler itself reopens the node: {stopped:?}");
+    driver.wait_until_said("reopened 2");
     world.ostler.kill();
-    let file = cluster.dir().join("cluster.yaml");
-    let stopped =
-        world.ostler.call(&["stop", "--ray", file.to_str().unwrap(), "--address", &cluster.address()]);
-    assert!(format!("{stopped:?}").contains("reopened closed Ray nodes: 1"), "{stopped:?}");
-    gate.open();
-    world.finish(driver);
+    world.ostler.start();
+
+    step("a stop after a crash");
+    driver.wait_until_said("closed 3");
+    world.ostler.kill();
+    let stopped = world.ostler.call(&stop);
+    assert!(stopped.out.contains("reopened closed Ray nodes: 1"), "{stopped:?}");
+    driver.wait_until_said("reopened 3");
+    world.ostler.start();
+
+    step("the manual's program after a crash");
+    driver.wait_until_said("closed 4");
+    world.ostler.kill();
+    world.finish(cluster.start_driver(&reopening_by_hand()));
+    driver.wait_until_said("reopened 4");
+    world.ostler.start();
+
+    step("a restart without the store");
+    driver.wait_until_said("closed 5");
+    world.ostler.kill();
+    for name in ["ostler.db", "ostler.db-wal", "ostler.db-shm"] {
+        std::fs::remove_file(cluster.dir().join(name)).expect("a file of the store");
+    }
+    world.ostler.start();
+    driver.wait_until_said("reopened 5");
+
+    step("a reload into shadow mode");
+    driver.wait_until_said("closed 6");
+    std::fs::write(&file, own_file(true)).unwrap();
+    driver.wait_until_said("reopened 6");
 }
 
 /// A bundle keeps the only large node, and another one keeps a small node, on which both would fit.
@@ -203,8 +268,9 @@ fn a_ray_that_cannot_close_nodes_gets_a_warning() {
     let _alone = alone();
     let cluster = Cluster::start(Options::of(OLDEST));
     let world = start(&cluster);
-    world.wait_for("the warning", |picture| {
-        picture.0.to_string().contains("`consolidate` has no effect with Ray 2.48").then_some(())
+    wait_for("the warning", || {
+        let (_, status) = world.ostler.get("/api/v1/status")?;
+        status.contains("`consolidate` has no effect with Ray 2.48").then_some(())
     });
 }
 
@@ -227,7 +293,8 @@ fn a_task_that_is_pinned_to_a_closed_node_fails() {
     assert!(output.contains("the pinned task has failed"), "{output}");
 }
 
-/// Runs one of Ray's libraries beside a stream of tasks, until one node has been removed.
+/// Runs one of Ray's libraries beside a stream of tasks, on one open and one closed node. A small bundle keeps the
+/// closed node until the library has finished, and the stream goes on until one node has been removed.
 fn runs_beside_a_stream(library: &str) {
     let _alone = alone();
     let cluster = Cluster::start(Options::of(WITH_LIBRARIES));
@@ -240,18 +307,20 @@ fn runs_beside_a_stream(library: &str) {
 import concurrent.futures, runpy
 def work():
     open({starts:?}, 'a').write('x')
-    time.sleep(30)
+    time.sleep(10)
 peak(2, 6)
+small = placement_group([{{'CPU': 0.5}}] * 2, strategy='STRICT_SPREAD')
+wait_for_cpus(lambda cpus: cpus == 6.5)
 is_done = False
 beside = concurrent.futures.ThreadPoolExecutor().submit(stream, short, 1, 2, lambda _: not is_done or len(workers()) > 1)
 try: runpy.run_path({programs:?})['run']({library:?}, 2, work)
 finally: is_done = True
+ray.util.remove_placement_group(small)
 beside.result()"
     );
     world.finish(cluster.start_driver(&script(&Gate::new(&cluster, library), &body)));
 
     assert_eq!(std::fs::read_to_string(starts).unwrap(), "xx", "some work began twice");
-    assert!(world.ostler.count("ray_node_closed") > 0);
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod round;
 
 use crate::config::Config;
 use crate::connection::GcsClient;
+use crate::error::{timed_out, transient};
 use crate::raylets::Raylets;
 use ostler_model::{Closing, ClosingState, Node, NodeId, NodeStatus};
 use ostler_workload::WorkloadError;
@@ -30,6 +31,8 @@ const PAUSE_PER_NODE: Duration = Duration::from_millis(5);
 const LONG_PAUSE: Duration = Duration::from_secs(2);
 /// No round runs once the last observation is this old, as when this process is no longer the leader.
 const OBSERVATION_LIFETIME: Duration = Duration::from_secs(30);
+/// How many rounds [`Closer::reopen_all`] gives a raylet to answer.
+const REOPEN_ATTEMPTS: u32 = 3;
 
 /// Keeps the nodes closed that the latest plan names, and reopens all others.
 #[derive(Debug)]
@@ -92,21 +95,29 @@ impl Closer {
         }
     }
 
-    /// Stops closing nodes, and reopens all that are closed. Does nothing if only another autoscaler has been in charge.
-    pub(crate) async fn reopen_all(&self) -> Result<(), WorkloadError> {
-        self.shared.wanted.lock().clear();
-        let task = self.task.lock().take();
-        let Some(cluster) = self.shared.cluster.lock().clone() else { return Ok(()) };
-        if task.is_none() && cluster.has_other_autoscaler {
-            return Ok(());
-        }
+    /// Whether this closer has been given a plan to carry out. If not, the closed nodes may be another Ostler's.
+    pub(crate) fn is_running(&self) -> bool {
+        self.task.lock().is_some()
+    }
 
+    /// Stops closing nodes, and reopens all that are closed.
+    pub(crate) async fn reopen_all(&self) -> Result<(), WorkloadError> {
         // A round in progress finishes first, so that none of its resizes arrives after the reopening.
-        let result = self.shared.run_round(&cluster, false).await;
-        if let Some(task) = task {
+        let round_lock = self.shared.reopened_at.lock().await;
+        if let Some(task) = self.task.lock().take() {
             task.abort();
         }
-        result.map(drop)
+        self.shared.wanted.lock().clear();
+        drop(round_lock);
+
+        let Some(cluster) = self.shared.cluster.lock().clone() else { return Ok(()) };
+        for _ in 0..REOPEN_ATTEMPTS {
+            let records = self.shared.run_round(&cluster, false).await?;
+            if records.values().all(|record| record.state() != ClosingState::Closed) {
+                return Ok(());
+            }
+        }
+        Err(transient("ray.closed", "the raylet of a closed node does not answer"))
     }
 }
 
@@ -135,9 +146,8 @@ impl Shared {
             skips_empty_nodes,
         };
         let limit = self.config.call_timeout;
-        let timed_out =
-            || crate::error::timed_out(&self.config.address, "a call to close or reopen nodes", limit);
-        timeout(limit, round.run()).await.map_err(|_| timed_out())?
+        let result = timeout(limit, round.run()).await;
+        result.map_err(|_| timed_out(&self.config.address, "a call to close or reopen nodes", limit))?
     }
 }
 
