@@ -69,7 +69,8 @@ pub(crate) struct Draft<'a> {
     pub(crate) has_displaced_work: bool,
     /// The machines that an operator has asked to drain, and whose pods wait for new nodes to start.
     pub(crate) awaiting_launches: BTreeSet<Serial>,
-    /// The Ray nodes that this plan wants removed, and that are closed until they are idle. Each has the removal's cause.
+    /// The Ray nodes that this plan wants removed, and that are closed until they are idle. Each has the removal's
+    /// cause.
     pub(crate) leaving: BTreeMap<Serial, RemovalCause>,
     /// Queued launches that must wait, because their pods can only run together with pods that need an offering which
     /// the provider has refused. A single launch (the *probe*) first tests that offering.

@@ -125,8 +125,8 @@ impl RayWorkload {
         node: &NodeId,
         request: &DrainRequest,
     ) -> Result<Option<&'static str>, WorkloadError> {
-        // Unless Ostler closes nodes, an idle one is left to Ray's check, as under Ray's own autoscaler. Mandatory drains
-        // go ahead regardless. Before the first status update, as after a restart, Ostler may be closing nodes.
+        // Unless Ostler closes nodes, an idle one is left to Ray's check, as under Ray's own autoscaler. Mandatory
+        // drains go ahead regardless. Before the first status update, as after a restart, Ostler may be closing nodes.
         let raylet = self.raylets.lock().get(node).cloned();
         let may_close_nodes = self.task_scanner.lock().is_some()
             || (raylet.is_some() && self.last_generation.load(Ordering::Relaxed) == 0);
@@ -139,7 +139,8 @@ impl RayWorkload {
             return Ok(Some("it has actors or bundles of a placement group"));
         }
 
-        // Only the raylet knows about owners. A busy node could get a new one at any time, so asking would prove nothing.
+        // Only the raylet knows about owners. A busy node could get a new one at any time, so asking would prove
+        // nothing.
         let Some(raylet) = raylet else { return Ok(None) };
         if !request.needs_idle_ray_node() {
             return Ok(None);

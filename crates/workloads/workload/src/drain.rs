@@ -15,8 +15,8 @@ pub struct DrainRequest {
 }
 
 impl DrainRequest {
-    /// Whether a Ray node must be idle for this drain. Only a deadline or a mandatory removal drains a busy one, because
-    /// that can lose the result of its last task.
+    /// Whether a Ray node must be idle for this drain. Only a deadline or a mandatory removal drains a busy one,
+    /// because that can lose the result of its last task.
     pub const fn needs_idle_ray_node(&self) -> bool {
         match self.cause {
             DrainCause::Idle { .. } => true,

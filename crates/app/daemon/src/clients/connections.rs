@@ -200,7 +200,8 @@ impl Connections {
             self.reloaded_for_prices.notify_one();
         }
 
-        // A Ray client that is replaced, as by the read-only one of shadow mode, first reopens the nodes that it closed.
+        // A Ray client that is replaced, as by the read-only one of shadow mode, first reopens the nodes that it
+        // closed.
         for (id, old) in inner.workloads.iter().filter(|(_, old)| old.kind == "ray") {
             let is_kept = workloads.get(id).is_some_and(|new| Arc::ptr_eq(&new.workload, &old.workload));
             if !is_kept && let Ok(runtime) = tokio::runtime::Handle::try_current() {

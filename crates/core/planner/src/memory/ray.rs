@@ -3,7 +3,7 @@
 use super::{Retries, Timers};
 use crate::headroom::GrowthHistory;
 use alloc::collections::{BTreeMap, BTreeSet};
-use ostler_model::{GangId, InstanceId, NodeId, OfferingId, Resources, Shape, Timestamp};
+use ostler_model::{GangId, InstanceId, Millis, Node, NodeId, OfferingId, Resources, Shape, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// The part of the planner's persisted state that only Ray workloads use.
@@ -34,6 +34,16 @@ pub struct RayMemory {
     pub growth: GrowthHistory<Shape>,
     /// Set while the whole cluster is idle. Always `None` unless the setting `idle_stop` is configured.
     pub idle: Option<Idle>,
+}
+
+impl RayMemory {
+    /// For how long the cluster could have done without a node that is now closed. Zero for any other node.
+    pub(crate) fn spare_time(&self, node: &Node, now: Timestamp) -> Millis {
+        match self.underused.get(&node.id) {
+            Some(underused) if node.is_closed() => now.since(underused.since),
+            _ => Millis(0),
+        }
+    }
 }
 
 /// An ongoing period in which a node's load has always fitted on other nodes, or on a cheaper node type.

@@ -15,7 +15,8 @@
 use super::slices::Slices;
 use super::unscheduled_tasks::Exclusions;
 use super::{
-    consolidation, displaced, fractional_gpus, needed_nodes, never_needed, parked_groups, undersized_nodes,
+    closing, consolidation, displaced, fractional_gpus, needed_nodes, never_needed, parked_groups,
+    undersized_nodes,
 };
 use crate::draft::{Draft, Serial};
 use crate::fleet::{is_outdated, is_starting_or_running};
@@ -453,9 +454,9 @@ fn merge_usage_within_slices(
     }
 }
 
-/// For how long nothing has run on the node or needed it. The policy compares this with the idle timeout. There are two
-/// exceptions: `ray-exact` gets the time that Ray reports, and an unused node whose demand disappeared early in its
-/// boot gets `Millis::NEVER`, so that it is removed at once.
+/// For how long nothing has run on the node or needed it. The policy compares this with the idle timeout. There are
+/// three exceptions: `ray-exact` gets the time that Ray reports, an empty closed node the time for which it has been
+/// underused, and an unused node whose demand disappeared early in its boot `Millis::NEVER`, which removes it at once.
 fn idle_time(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance, node: &Node) -> Millis {
     if policy.scoring == Scoring::RayExact {
         return node.idle;
@@ -466,7 +467,13 @@ fn idle_time(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance, node: &
         // This exceeds every idle timeout except `never`.
         return Millis::NEVER;
     }
-    needed_nodes::idle_time(draft, node).min(unused)
+
+    // A closed node would have been idle all along, had its last work run elsewhere.
+    let idle = needed_nodes::idle_time(draft, node).min(unused);
+    if idle > Millis(0) && closing::is_empty(node) {
+        return idle.max(draft.memory.ray.spare_time(node, draft.snapshot.now));
+    }
+    idle
 }
 
 /// For how long nothing has run on the node. The result is zero until the node has been observed since its record last

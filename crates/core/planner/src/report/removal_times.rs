@@ -43,7 +43,7 @@ impl<'a> RemovalTimes<'a> {
             (_, Some(Reason::NodeKept { why: KubeKeepReason::AwaitsUnneededTime })) => {
                 Some(explanation.removal_wait?.earliest_end)
             }
-            // A Ray node is removed one idle timeout after it became idle.
+            // A Ray node is removed one idle timeout after it became idle, and a closed one after it became underused.
             (Some(KeepReason::NotIdleLongEnough), _) => {
                 let (_, observed_at) = self.snapshot.observed_state()?;
                 let offering =
@@ -61,7 +61,7 @@ impl<'a> RemovalTimes<'a> {
             let nodes = self.snapshot.observed_state().into_iter().flat_map(|(state, _)| state.nodes.iter());
             nodes
                 .filter(|node| node.status != NodeStatus::Running)
-                .map(|node| (&node.id, node.idle))
+                .map(|node| (&node.id, node.idle.max(self.memory.ray.spare_time(node, self.snapshot.now))))
                 .collect()
         })
     }

@@ -58,6 +58,37 @@ fn an_underused_node_is_closed_and_not_drained() {
     assert_eq!((closed(&plan), drains(&plan)), (vec!["n-i2"], vec![]));
 }
 
+/// Ray also reports a task as pending while its worker process starts.
+#[test]
+fn pending_work_reopens_a_node_only_if_the_open_ones_are_full() {
+    for (count, expected) in [(1, vec!["n-i2"]), (7, vec![])] {
+        let text = format!(
+            "pool a CPU=8\ninst i1 a running free:CPU=6\ninst i2 a running free:CPU=4\ntask {count} CPU=1"
+        );
+        let plan = changed(&text, |snapshot| {
+            support_closing(snapshot, &["n-i2"], &[]);
+            consolidate(snapshot, "n-i2");
+            snapshot.memory.ray.underused.values_mut().for_each(|period| period.is_closed = true);
+        });
+        assert_eq!((closed(&plan), plan.steps.len()), (expected, 0), "{count} tasks");
+    }
+}
+
+#[test]
+fn the_idle_timeout_of_a_closed_node_counts_from_when_it_became_underused() {
+    for (timeout, idle, is_drained) in [(50, 5, true), (70, 5, false), (50, 1, false)] {
+        let text = format!(
+            "policy idle={timeout}\npool a CPU=4\ninst i1 a running free:CPU=3\ninst i2 a running idle={idle}"
+        );
+        let plan = changed(&text, |snapshot| {
+            support_closing(snapshot, &["n-i2"], &[]);
+            consolidate(snapshot, "n-i2");
+        });
+        let expected = if is_drained { vec![(RemovalCause::Idle, false)] } else { vec![] };
+        assert_eq!(drains(&plan), expected, "a timeout of {timeout} s, idle for {idle} s");
+    }
+}
+
 #[test]
 fn a_pause_or_an_old_ray_leaves_no_node_closed() {
     let paused = changed(TWO_UNDERUSED, |snapshot| {

@@ -548,6 +548,7 @@ fn record(serial: u64, words: &Words<'_>, at: Timestamp, cloud: &str, node: &str
 fn end_cause(words: &Words<'_>) -> RemovalCause {
     match words.get("cause") {
         Some("max_per_pool") => RemovalCause::MaxPerPool,
+        Some("consolidated") => RemovalCause::Consolidated,
         Some("node_dead") => RemovalCause::NodeDead,
         _ => RemovalCause::Idle,
     }

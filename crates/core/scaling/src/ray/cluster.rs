@@ -60,8 +60,10 @@ pub(super) enum Origin {
 /// The order in which groups receive requests. All groups of one value are filled before those of the next.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FillOrder {
-    /// Running machines, apart from those in `PastIdleTimeout`.
+    /// Running machines, apart from those in `Closed` and `PastIdleTimeout`.
     Running,
+    /// Running machines that are closed to new work. Each that receives a request is reopened.
+    Closed,
     /// Machines that have run nothing for longer than their idle timeout, and are removed unless a `request_resources`
     /// call needs them. Used only with [`CapacityView::Total`]. The call keeps the cheapest first and, at the same
     /// price, those whose offering is still configured.
@@ -245,6 +247,8 @@ fn fill_order(ctx: &Context<'_>, machine: usize, view: CapacityView) -> FillOrde
     let is_worth_removing = price > 0 || is_former_offering;
     if view == CapacityView::Total && is_worth_removing && is_unused_past_timeout(ctx, machine) {
         FillOrder::PastIdleTimeout { price, is_former_offering }
+    } else if ctx.input.machines[machine].node.as_ref().is_some_and(|node| node.closed) {
+        FillOrder::Closed
     } else {
         FillOrder::Running
     }

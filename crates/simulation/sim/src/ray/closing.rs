@@ -33,8 +33,8 @@ impl SimRay {
         }
     }
 
-    /// Whether tasks have been waiting since an earlier step. Ray queues those on full nodes, closed ones too, and starts
-    /// them there as soon as CPUs are freed.
+    /// Whether tasks have been waiting since an earlier step. Ray queues those on full nodes, closed ones too, and
+    /// starts them there as soon as CPUs are freed.
     pub(super) fn has_queued_tasks(&self) -> bool {
         self.work[self.first_pending..].iter().any(|work| {
             matches!((&work.kind, &work.state), (WorkKind::Task(_), WorkState::Waiting))

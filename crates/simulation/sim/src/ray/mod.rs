@@ -258,8 +258,9 @@ impl Cluster for SimRay {
         })
     }
 
-    /// Behaves like `DrainNode`. A drain without a deadline is rejected if the node has work, and a drain that Ostler could
-    /// do without (a *discretionary* one, for savings or renewal) is rejected if the node has placement group bundles.
+    /// Behaves like `DrainNode`. A drain without a deadline is rejected if the node has work, and a drain that Ostler
+    /// could do without (a *discretionary* one, for savings or renewal) is rejected if the node has placement group
+    /// bundles.
     fn drain(
         &mut self,
         now: Timestamp,

@@ -69,7 +69,8 @@ pub(super) fn schedule(
     }
 }
 
-/// Whether the work is a placement group that no node is large enough for at the moment, although a closed one would be.
+/// Whether the work is a placement group that no node is large enough for at the moment, although a closed one would
+/// be.
 fn fits_only_closed_nodes(nodes: &Nodes, work: &Work, now: Timestamp) -> bool {
     if !matches!(work.kind, WorkKind::PlacementGroup { .. }) || !nodes.values().any(|node| node.is_closed) {
         return false;

@@ -56,7 +56,8 @@ mod tests {
     fn a_resize_does_not_restart_the_idle_time_but_a_task_does() {
         let start = Instant::now();
         let mut times = IdleTimes::default();
-        // Each row has the second of an observation, whether the node has a record, and the reported and real idle time.
+        // Each row has the second of an observation, whether the node has a record, and the reported and real idle
+        // time.
         for (second, has_record, reported, expected) in [
             (10, false, 10, 10),
             (12, true, 1, 12),

@@ -17,8 +17,8 @@ use tokio::time::{Instant, timeout};
 
 /// A raylet that does not answer delays the round by this long.
 const RESIZE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long the record of a reopened node is kept. The GCS reports a node's new size with a delay, and the old size must
-/// not be taken for the real one.
+/// How long the record of a reopened node is kept. The GCS reports a node's new size with a delay, and the old size
+/// must not be taken for the real one.
 const RECORD_OUTLASTS_REOPENING: Duration = Duration::from_secs(5);
 
 /// The inputs of one round.
@@ -101,7 +101,8 @@ impl Round<'_> {
         }
     }
 
-    /// The number of CPUs to resize a node to, if it needs a resize. Adds the record of a node that is about to be closed.
+    /// The number of CPUs to resize a node to, if it needs a resize. Adds the record of a node that is about to be
+    /// closed.
     fn choose_size(&self, records: &mut Records, node: &NodeId, current: Quantity) -> Option<Quantity> {
         let closed = records.get(node).copied().filter(|record| record.left.is_some());
         if !self.wanted.contains(node) {

@@ -79,15 +79,16 @@ async fn it_keeps_the_contract() {
 }
 
 #[tokio::test]
-async fn a_look_is_one_call_and_the_greeting_is_said_once() {
-    let gcs = Gcs::start(script());
+async fn an_observation_is_two_calls_and_the_handshake_happens_once() {
+    let gcs =
+        Gcs::start(Script { registered_cpus: [(node_id(1), 2.0), (node_id(2), 2.0)].into(), ..script() });
     let workload =
         RayWorkload::new(Config { metrics_address: Some("10.0.0.1:44217".into()), ..config(&gcs) });
     for _ in 0..3 {
         workload.observe().await.expect("a look");
     }
     expect![[r#"
-        {"CheckAlive": 1, "GetAllNodeInfo": 1, "GetClusterId": 1, "GetClusterResourceState": 3, "GetClusterStatus": 1, "InternalKVGet": 2, "InternalKVPut": 2}
+        {"CheckAlive": 1, "GetAllNodeInfo": 2, "GetClusterId": 1, "GetClusterResourceState": 3, "GetClusterStatus": 1, "InternalKVGet": 5, "InternalKVPut": 2}
         {("", "AutoscalerMetricsAddress"): "10.0.0.1:44217", ("__autoscaler", "__autoscaler_v2_enabled"): "1"}"#]]
     .assert_eq(&{
         let script = gcs.lock();

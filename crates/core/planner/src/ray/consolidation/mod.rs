@@ -2,8 +2,9 @@
 //! peak none becomes idle. This module chooses the nodes whose load fits on the others, and [`closing`] closes them.
 //! If the load fits only on a cheaper node type, a node of that type is launched first.
 //!
-//! No work is moved. A closed node takes no new work, and its idle timeout removes it. The scaling policy sees it at
-//! its full size, so the policy plans pending work on it before any launch, and the node is then reopened.
+//! No work is moved. A closed node takes no new work, and is removed once it is empty and has been underused for its
+//! idle timeout. The scaling policy sees it at its full size, and plans pending work on it after the open nodes and
+//! before any launch. The node is then reopened.
 //!
 //! An *offering* is one node type or other kind of machine, and a `Serial` is the key of Ostler's record of a machine.
 
@@ -68,7 +69,10 @@ pub(super) fn consolidate(
             continue;
         }
 
-        let load = Load::new(draft, node, offering, &candidate.underused.peak);
+        // The work that follows a closed node's tasks already runs on the other nodes, so its peak would count twice.
+        let no_peak = Resources::default();
+        let peak = if candidate.underused.is_closed { &no_peak } else { &candidate.underused.peak };
+        let load = Load::new(draft, node, offering, peak);
         let underused_for = draft.snapshot.now.since(candidate.underused.since);
         if room.take(&load) {
             let has_substitute =
@@ -83,7 +87,7 @@ pub(super) fn consolidate(
             if launch.is_none() && is_settled && candidate.is_worth_replacing(underused_for) {
                 launch = replacement(draft, prepared, cheaper);
             }
-            candidate.underused.peak = load.amounts;
+            candidate.underused.peak.raise_to(&load.amounts);
             candidate.underused.is_closed = false;
         } else {
             continue;
