@@ -49,13 +49,13 @@ ifeq ($(LIVE)$(SMALLEST),)
 bench-day: BENCH := $(DEBUG)
 bench-day: bench-build := cargo build --profile test
 endif
-bench-day: $(if $(LIVE),controllers) ## What generated days of jobs, web services and a mix cost (LIVE=1 on real control planes, beside Karpenter; TAKE_OVER=1 from its nodes; PREDICT=1 checks `savings --from`)
+bench-day: $(if $(LIVE),controllers) ## What generated days of jobs, web services and a mix cost (LIVE=1 on real control planes, beside Karpenter; PREDICT=1 checks `savings --from`)
 ifndef OSTLER
 	$(call step,building ostler)
 	$(bench-build) --bin ostler
 endif
-	@python3 tools/days/bench.py $(or $(OSTLER),$(BENCH)/ostler) $(if $(LIVE),--live) $(if $(PREDICT),--predict) $(if $(SMALLEST),--smallest) $(if $(KEEP),--keep) \
-		$(KIND:%=--kind %) $(HOURS:%=--hours %) $(SPEED:%=--speed %) $(POLICY:%=--policy %) $(FEATURE_GATES:%=--feature-gates %) \
+	@$(CHECKED_PYTHON) tools/days/bench.py $(or $(OSTLER),$(BENCH)/ostler) $(if $(LIVE),--live) $(if $(PREDICT),--predict) $(if $(SMALLEST),--smallest) $(if $(KEEP),--keep) \
+		$(KIND:%=--kind %) $(HOURS:%=--hours %) $(SPEED:%=--speed %) $(AT_ONCE:%=--at-once %) $(POLICY:%=--policy %) $(FEATURE_GATES:%=--feature-gates %) \
 		$(if $(TAKE_OVER),--take-over) $(if $(SPOT),--spot) $(if $(DELETION_COSTS),--deletion-costs) $(if $(SEEDS),--seeds $(SEEDS))
 
 bench-ray: ray-env ## Time planning against Ray's own scheduler (QUICK=1 for a subset)

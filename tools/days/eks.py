@@ -5,14 +5,13 @@ Its settings are what `ostler init --from-karpenter` writes, so the machines hav
 
 import json
 import math
-import random
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 from api import Json
 from generate import Day, Pod
-from machines import BOOT_S, ZONE, Shape
+from machines import BOOT_S, CAPACITY_TYPE, ON_DEMAND, SPOT, ZONE, Shape, spot_price
 from outcome import Failure
 from settings import Settings
 
@@ -24,15 +23,13 @@ DAEMONS = [Shape(*amounts, 0) for amounts in [(50, 64), (100, 64), (30, 120), (1
 FEE = 0.03
 # A takeover begins with nodes of an older generation. The shape is 90 % of what one has beside the DaemonSets.
 INHERITED_TYPE, INHERITED_LOAD = "m5.4xlarge", Shape(13_700, 50_000, 0)
-# A spot price is about this part of the on-demand price. Its logarithm varies so much by family, by size and by zone.
-SPOT_PART, SPOT_DEVIATIONS = 0.37, (0.13, 0.20, 0.08)
 PRICES = Path(__file__).parents[2] / "crates/support/catalogue/data/ec2-prices.txt"
 
 
 def converted_workloads(day: Day, ostler: Path, settings: Settings) -> str:
     allowed = {
         "karpenter.k8s.aws/instance-family": FAMILIES,
-        "karpenter.sh/capacity-type": ["on-demand", "spot"] if settings.spot else ["on-demand"],
+        CAPACITY_TYPE: [ON_DEMAND, SPOT] if settings.spot else [ON_DEMAND],
         ZONE: [REGION + zone for zone in day.zones],
     }
     spec = {
@@ -52,14 +49,10 @@ def converted_workloads(day: Day, ostler: Path, settings: Settings) -> str:
 
 
 def spot_prices(day: Day) -> Iterator[str]:
-    def factor(name: str, deviation: float) -> float:
-        return math.exp(deviation * max(-2, min(2, random.Random(f"{day.seed} {name}").gauss(0, 1))))
-
     rows = [line.split() for line in PRICES.read_text().splitlines() if line.partition(".")[0] in FAMILIES]
     for name, price in rows:
         for zone in day.zones:
-            factors = map(factor, (name.partition(".")[0], name, name + zone), SPOT_DEVIATIONS, strict=True)
-            yield f"{name} {float(price) * SPOT_PART * math.prod(factors):.4f} {REGION}{zone} spot"
+            yield f"{name} {spot_price(name, zone, float(price), day.seed):.4f} {REGION}{zone} {SPOT}"
 
 
 def inherited_machines(day: Day) -> dict[str, int]:

@@ -4,13 +4,15 @@ import math
 import random
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import NamedTuple
 
 from machines import BOOT_S, CPU_TYPES, GPU_TYPES, Machine, Shape
 
 HOUR, DAY = 3600, 86400
+# The time from the start of a service's pod until it is ready.
+STARTUP_S = 20
 
 
 class Pod(NamedTuple):
@@ -122,6 +124,17 @@ class Day:
     hours: float
     # The share of the usual number of services or jobs.
     size: float
+    # The second of the whole day at which these hours begin.
+    first: int
+
+    @staticmethod
+    def part(kind: str, seed: int, hours: float, size: float) -> Day:
+        """The hours start at 08:00 if they can, so that the load of the services rises and falls."""
+        return Day(kind, seed, hours, size, first=min(8 * HOUR, DAY - round(hours * HOUR)))
+
+    def after(self, seconds: int) -> Day:
+        """The same hours without their first seconds."""
+        return replace(self, hours=self.hours - seconds / HOUR, first=self.first + seconds)
 
     @property
     def is_jobs(self) -> bool:
@@ -153,11 +166,6 @@ class Day:
             rollouts = sorted(at for at in times if 0 < at < self.seconds - 600)
             habits[app] = Habits(rng.random() < 0.4, replicas <= 4 and rng.random() < 0.4, rollouts)
         return habits
-
-    @property
-    def first(self) -> int:
-        """Part of a day starts at 08:00 if it can, so that the load of the services rises and falls."""
-        return min(8 * HOUR, DAY - self.seconds)
 
     @property
     def seconds(self) -> int:

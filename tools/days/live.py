@@ -66,13 +66,9 @@ def side_by_side(day: Day, settings: Settings, ostler: Path, directory: Path) ->
 
 def play(name: str, ostler: Path, kube_lab: Path, directory: Path, day: Day, settings: Settings) -> Outcome:
     lab = Lab(kube_lab, directory)
-    in_turn = []
-    if name == "Karpenter" or settings.take_over:
-        in_turn.append(autoscalers.karpenter(built("controllers"), lab, day, settings))
-    if name == "Ostler":
-        in_turn.append(autoscalers.ostler(ostler, lab, day, settings))
-
-    return Replay(lab, in_turn[0], day, settings.speed, settings.recorder).run(*in_turn[1:])
+    karpenter = autoscalers.karpenter(built("controllers"), lab, day, settings)
+    successor = autoscalers.ostler(ostler, lab, day, settings) if name == "Ostler" else None
+    return Replay(lab, day, settings).run(karpenter, successor)
 
 
 def main() -> None:

@@ -4,6 +4,7 @@ from api import Json
 from generate import Habits
 from machines import GPU, HOST, ZONE, Shape
 
+NAMESPACES = "/api/v1/namespaces"
 NODES = "/api/v1/nodes"
 PODS = "/api/v1/namespaces/default/pods"
 JOBS = "/apis/batch/v1/namespaces/default/jobs"
@@ -13,10 +14,15 @@ BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
 
 # What a kubelet would report.
 BOOTED: Json = {"status": {"conditions": [{"type": "Ready", "status": "True", "reason": "Booted"}]}}
+STARTING: Json = {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}]}}
 RUNNING: Json = {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}
 SUCCEEDED: Json = {"status": {"phase": "Succeeded", "conditions": [{"type": "Ready", "status": "False"}]}}
 
 UNITS = {"m": 1e-3, "": 1, "k": 1e3, "Ki": 2**10, "Mi": 2**20, "Gi": 2**30, "Ti": 2**40}
+
+
+def requirement(key: str, *values: str, operator: str = "In") -> Json:
+    return {"key": key, "operator": operator, "values": list(values)}
 
 
 def pod_template(app: str, shape: Shape) -> Json:

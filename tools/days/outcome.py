@@ -8,7 +8,7 @@ from generate import Day
 
 COLUMNS = [
     *("day", "autoscaler", "pods", "bill", "floor", "over floor", "solo", "over solo"),
-    *("launches", "evictions", "median wait", "p95 wait", "longest wait"),
+    *("launches", "evictions", "median wait", "p95 wait", "longest wait", "least ready"),
 ]
 WIDTHS = [max(len(column), 7) for column in COLUMNS]
 
@@ -25,6 +25,8 @@ class Outcome(NamedTuple):
     median_wait: float
     p95_wait: float
     longest_wait: float
+    # The lowest share of any service's replicas that was ready. Only live days measure it.
+    lowest_ready_share: float | None = None
 
 
 def print_cells(cells: Sequence[object]) -> None:
@@ -43,7 +45,8 @@ def print_row(day: Day, autoscaler: str, outcome: Outcome, floor: float) -> None
     costs = [f"{outcome.bill:.2f}", *compared(floor), *compared(day.solo() if day.is_jobs else 0)]
     waits = [f"{wait:.0f} s" for wait in (outcome.median_wait, outcome.p95_wait, outcome.longest_wait)]
     counts = [outcome.launches, "-" if outcome.evictions is None else outcome.evictions]
-    print_cells([f"{day.kind} {day.seed}", autoscaler, len(day.pods), *costs, *counts, *waits])
+    ready = "-" if outcome.lowest_ready_share is None else f"{outcome.lowest_ready_share * 100:.0f} %"
+    print_cells([f"{day.kind} {day.seed}", autoscaler, len(day.pods), *costs, *counts, *waits, ready])
 
 
 def ratios(pairs: Sequence[tuple[float | None, float | None]]) -> str:

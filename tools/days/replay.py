@@ -1,4 +1,4 @@
-"""Submits the pods of a day to a control plane in compressed time, and measures what the autoscaler makes of them."""
+"""Submits the pods of a day to a control plane in compressed time, and acts as the kubelet of its nodes."""
 
 import queue
 import sched
@@ -9,25 +9,21 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 
+import autoscalers
 import manifests
 from api import PATIENCE_S, Json
 from autoscalers import Autoscaler
-from generate import HOUR, Day, is_job
+from generate import STARTUP_S, Day, is_job
 from lab import Lab
-from machines import BOOT_S
+from machines import BOOT_S, CAPACITY_TYPE, INSTANCE_TYPE, ZONE
 from manifests import BUDGETS, DAEMON_SETS, DEPLOYMENTS, JOBS, NODES, PODS
+from meter import Meter, Rental
 from outcome import Failure, Outcome
 from prediction import RECORDING
+from settings import Settings
 
 WRITERS = 6
 DAEMON = "daemon"
-
-
-@dataclass
-class SeenNode:
-    price: float
-    created: float
-    deleted: float = float("inf")
 
 
 @dataclass
@@ -37,66 +33,80 @@ class SeenPod:
     seen_by_scheduler: bool = False
     bound: bool = False
     ran: bool = False
+    ready: bool = False
     evicted: bool = False
     gone: bool = False
+
+    @property
+    def is_service(self) -> bool:
+        return self.app != DAEMON and not is_job(self.app)
 
 
 class Replay:
     """All state belongs to the thread that calls `run`. The others only talk to the API server."""
 
-    def __init__(self, lab: Lab, autoscaler: Autoscaler, day: Day, speed: float, recorder: str = "") -> None:
-        self.recorder = recorder
-        self.lab, self.autoscaler, self.day, self.speed = lab, autoscaler, day, speed
+    def __init__(self, lab: Lab, day: Day, settings: Settings) -> None:
+        self.lab, self.day, self.speed, self.recorder = lab, day, settings.speed, settings.recorder
         self.job_lengths = {pod.app: pod.end - pod.start for pod in day.pods if is_job(pod.app)}
+        self.prices = {offering[:3]: offering.price for offering in autoscalers.offerings(day, settings)}
+        self.meter = Meter(begin=settings.warm_up_s, end=day.seconds)
         self.started: float | None = None
         self.agenda = sched.scheduler(self.now, lambda _: None)
+        # The first nodes and pods start while the day's clock stands still, so the kubelet works in real time.
+        self.kubelet_agenda = sched.scheduler(time.monotonic, lambda _: None)
         self.events: queue.Queue[Json | Exception] = queue.Queue()
         self.writes: queue.Queue[Callable[[], None]] = queue.Queue()
-        self.nodes: dict[str, SeenNode] = {}
         self.pods: dict[str, SeenPod] = {}
-        self.waits: list[float] = []
 
     def now(self) -> float:
         """The second of the day. The clock stands still until the first pods all run."""
         return 0 if self.started is None else (time.monotonic() - self.started) * self.speed
 
-    def run(self, successor: Autoscaler | None = None) -> Outcome:
+    def run(self, karpenter: Autoscaler, ostler: Autoscaler | None) -> Outcome:
+        """Karpenter begins the day. If `ostler` is given, it takes over after the warm-up."""
         self.in_background(lambda: self.watch(NODES))
         self.in_background(lambda: self.watch(PODS))
         for _ in range(WRITERS):
             self.in_background(self.write)
         self.submit_pods()
-        # The first pods are pending before the autoscaler starts, so that it plans them as one batch.
+
+        # The first pods are pending before Karpenter starts, so that it plans them as one batch.
         first = sum(pod.start == 0 for pod in self.day.pods)
         self.until("the first pods", lambda: sum(pod.seen_by_scheduler for pod in self.pods.values()) >= first)
-        self.lab.start("autoscaler", self.autoscaler.command, self.autoscaler.environment)
+        self.lab.start("karpenter", karpenter.command, karpenter.environment)
         self.until("the first pods to run", lambda: self.all_run(0))
         self.until("the disruption budgets to count their pods", self.budgets_count)
-        if successor:
-            self.hand_over(successor)
+
+        self.started = time.monotonic()
+        self.run_until(self.meter.begin)
         if self.recorder:
             self.start_recorder()
-        self.started = time.monotonic()
-        end = self.day.seconds
-        self.until("the end of the day", lambda: self.now() >= end, end / self.speed + PATIENCE_S)
+        if ostler:
+            self.hand_over(ostler)
+        self.run_until(self.meter.end)
+
         if self.recorder:
             self.lab.stop("recorder")
-        self.until("the last pods to run", lambda: self.all_run(end - 1))
-        return self.outcome()
+        self.until("the last pods to run", lambda: self.all_run(self.day.seconds - 1))
+        return self.meter.outcome()
+
+    def run_until(self, second: float) -> None:
+        self.until(f"second {second} of the day", lambda: self.now() >= second, second / self.speed + PATIENCE_S)
 
     def hand_over(self, ostler: Autoscaler) -> None:
-        self.lab.start("successor", ostler.command, ostler.environment)
-        flags = ["--from-karpenter", "--in-place", f"--kubeconfig={self.lab.kubeconfig}"]
+        self.lab.start("ostler", ostler.command, ostler.environment)
+        command = [ostler.command[0], "handover", "--from-karpenter", "--in-place"]
         log = self.lab.directory / "handover.log"
         with log.open("w") as output:
-            handover = subprocess.Popen([ostler.command[0], "handover", *flags], stdout=output, stderr=output)
+            handover = subprocess.Popen(
+                command, env=ostler.environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output
+            )
 
         self.until("the handover", lambda: handover.poll() is not None)
         if handover.returncode:
             raise Failure(f"the handover exited with {handover.returncode}; see {log}")
 
     def start_recorder(self) -> None:
-        """The day begins with the recording, so that both bills are for the same time."""
         recording = self.lab.directory / RECORDING
         command = [self.recorder, "record", str(recording), f"--kubeconfig={self.lab.kubeconfig}", "--interval=200ms"]
         self.lab.start("recorder", command, {})
@@ -134,10 +144,12 @@ class Replay:
             if is_job(app):
                 if replicas:
                     self.plan(at, api.create, JOBS, manifests.job(app, shape))
-            elif at == 0:
-                self.plan(
-                    at, api.create, DEPLOYMENTS, manifests.deployment(app, shape, replicas, self.day.habits.get(app))
-                )
+                continue
+
+            self.agenda.enterabs(at, 0, self.meter.set_replicas, (app, replicas))
+            if at == 0:
+                deployment = manifests.deployment(app, shape, replicas, self.day.habits.get(app))
+                self.plan(at, api.create, DEPLOYMENTS, deployment)
             else:
                 self.plan(at, api.patch, f"{DEPLOYMENTS}/{app}", {"spec": {"replicas": replicas}})
 
@@ -148,6 +160,7 @@ class Replay:
             if time.monotonic() > deadline:
                 raise Failure(f"waited {patience_s:.0f} s in vain for {what}")
             self.agenda.run(blocking=False)
+            self.kubelet_agenda.run(blocking=False)
             try:
                 event = self.events.get(timeout=0.02)
             except queue.Empty:
@@ -158,39 +171,51 @@ class Replay:
             see(event["object"], event["type"] == "DELETED")
 
     def see_node(self, node: Json, deleted: bool) -> None:
-        """A node is paid for while its object exists, whatever its conditions and taints."""
-        name, uid = node["metadata"]["name"], node["metadata"]["uid"]
-        if uid not in self.nodes:
-            instance_type = node["metadata"]["labels"]["node.kubernetes.io/instance-type"]
-            machine = self.day.machines[instance_type]
-            if manifests.allocatable(node) != machine.allocatable:
+        name, uid, labels = (node["metadata"][key] for key in ("name", "uid", "labels"))
+        if uid not in self.meter.rentals:
+            instance_type = labels[INSTANCE_TYPE]
+            if manifests.allocatable(node) != self.day.machines[instance_type].allocatable:
                 raise Failure(f"{name} offers {node['status']['allocatable']}, unlike a {instance_type}")
-            self.nodes[uid] = SeenNode(machine.price, self.now())
-            if not self.autoscaler.has_kubelet:
-                # The first nodes boot while the clock stands still, so this cannot go on the agenda.
-                booted = [lambda: self.lab.api.patch(f"{NODES}/{name}/status", manifests.BOOTED)]
-                threading.Timer(BOOT_S / self.speed, self.writes.put, booted).start()
+            price = self.prices[instance_type, labels[ZONE], labels[CAPACITY_TYPE]]
+            self.meter.rentals[uid] = Rental(price, self.now())
+            self.report_status(BOOT_S, f"{NODES}/{name}", manifests.BOOTED)
         if deleted:
-            self.nodes[uid].deleted = self.now()
+            self.meter.rentals[uid].deleted = self.now()
 
     def see_pod(self, seen: Json, deleted: bool) -> None:
+        now = self.now()
         metadata, phase = seen["metadata"], seen["status"].get("phase")
-        pod = self.pods.setdefault(metadata["uid"], SeenPod(metadata["labels"]["app"], self.now()))
-        status = f"{PODS}/{metadata['name']}/status"
+        conditions = {condition["type"]: condition["status"] for condition in seen["status"].get("conditions", [])}
+        pod = self.pods.setdefault(metadata["uid"], SeenPod(metadata["labels"]["app"], now))
+        pod.seen_by_scheduler |= "PodScheduled" in conditions
+        pod.gone |= deleted or "deletionTimestamp" in metadata or phase == "Succeeded"
+
+        # Start the pod. A service's pod becomes ready later, and a job's ends after its length.
+        path = f"{PODS}/{metadata['name']}"
         if not pod.bound and seen["spec"].get("nodeName"):
             pod.bound = True
-            if not self.autoscaler.has_kubelet:
-                self.plan(0, self.lab.api.patch, status, manifests.RUNNING)
+            self.report_status(0, path, manifests.STARTING if pod.is_service else manifests.RUNNING)
         if not pod.ran and phase == "Running":
             pod.ran = True
-            if self.started is not None and pod.app != DAEMON:
-                self.waits.append(self.now() - pod.created)
-            if is_job(pod.app):
-                self.plan(self.now() + self.job_lengths[pod.app], self.lab.api.patch, status, manifests.SUCCEEDED)
-        conditions = {condition["type"] for condition in seen["status"].get("conditions", [])}
-        pod.seen_by_scheduler |= "PodScheduled" in conditions
-        pod.evicted |= "DisruptionTarget" in conditions
-        pod.gone |= deleted or "deletionTimestamp" in metadata or phase == "Succeeded"
+            if pod.is_service:
+                self.report_status(STARTUP_S, path, manifests.RUNNING)
+            elif is_job(pod.app):
+                self.plan(now + self.job_lengths[pod.app], self.lab.api.patch, f"{path}/status", manifests.SUCCEEDED)
+            if pod.app != DAEMON:
+                self.meter.add_wait(pod.created, now)
+
+        if not pod.evicted and "DisruptionTarget" in conditions and pod.app != DAEMON:
+            pod.evicted = True
+            self.meter.add_eviction(now)
+        is_ready = conditions.get("Ready") == "True" and not pod.gone
+        if pod.is_service and is_ready != pod.ready:
+            pod.ready = is_ready
+            self.meter.add_ready_pods(pod.app, 1 if is_ready else -1, now)
+
+    def report_status(self, delay_s: float, path: str, status: Json) -> None:
+        """Patches the status of a node or a pod after this many seconds of the day, as its kubelet would."""
+        write = (lambda: self.lab.api.patch(f"{path}/status", status),)
+        self.kubelet_agenda.enter(delay_s / self.speed, 0, self.writes.put, write)
 
     def all_run(self, at: int) -> bool:
         """Whether the jobs that are due at this second have started, and the services and the DaemonSet run."""
@@ -204,10 +229,3 @@ class Replay:
     def budgets_count(self) -> bool:
         """A budget that no controller looks after forbids every eviction."""
         return all(budget["status"].get("observedGeneration") for budget in self.lab.api.items(BUDGETS))
-
-    def outcome(self) -> Outcome:
-        end, waits = self.day.seconds, sorted(self.waits) or [0]
-        bill = sum(node.price * (min(node.deleted, end) - min(node.created, end)) for node in self.nodes.values())
-        evictions = sum(pod.evicted and pod.app != DAEMON for pod in self.pods.values())
-        median, p95 = waits[len(waits) // 2], waits[len(waits) * 95 // 100]
-        return Outcome(bill / HOUR, len(self.nodes), evictions, median, p95, waits[-1])

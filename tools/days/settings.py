@@ -15,11 +15,13 @@ class Settings(NamedTuple):
     deletion_costs: bool
     # The `ostler` that records the day. Empty if none does.
     recorder: str = ""
-    # Whether Ostler starts from the nodes that Karpenter has launched.
+    # For this many seconds of a live day, Karpenter runs both sides and nothing is measured.
+    warm_up_s: int = 0
+    # Whether the day `eks` begins on nodes of an older generation.
     take_over: bool = False
     # These are Karpenter's, such as `PodDeletionCostManagement=true`.
     feature_gates: str = ""
-    # Whether the day `eks` allows spot machines, and whether they are spread over markets.
+    # Whether spot machines are allowed, and whether those of the day `eks` are spread over markets.
     spot: bool = False
     spreads_spot: bool = True
 

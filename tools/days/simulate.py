@@ -8,7 +8,7 @@ from pathlib import Path
 
 import eks
 from api import Json
-from generate import HOUR, Day, is_job
+from generate import HOUR, STARTUP_S, Day, is_job
 from machines import BOOT_S, HOST, ZONE
 from outcome import Failure, Outcome
 from settings import Settings
@@ -22,7 +22,7 @@ def events(day: Day) -> Iterator[Json]:
         event: Json = {"at": f"{scale.at}s", "event": "pods", "app": scale.app, "replicas": scale.replicas}
         event |= {"requests": scale.shape.quantities(), "job": is_job(scale.app)}
         if habits := day.habits.get(scale.app):
-            event |= {"startup": "20s", "min_available": scale.replicas - math.ceil(scale.replicas / 4)}
+            event |= {"startup": f"{STARTUP_S}s", "min_available": scale.replicas - math.ceil(scale.replicas / 4)}
             event |= {"spread": ZONE} if habits.is_spread_over_zones else {}
             event |= {"anti_affinity": HOST} if habits.has_a_node_for_each_pod else {}
         yield event
@@ -69,6 +69,7 @@ def simulate(
         raise Failure(f"`ostler sim {file}` exited with {done.returncode}:\n{(done.stdout + done.stderr)[-2000:]}")
     score = json.loads(done.stdout)["score"]
     bill = score["cost"] / 1e6 + fee * score["machine_seconds"] / HOUR
-    waits = (score[name] / 1000 for name in ("wait_p50", "wait_p95", "wait_max"))
+    median, p95, longest = (score[name] / 1000 for name in ("wait_p50", "wait_p95", "wait_max"))
     # Older releases, which are of interest for comparison, report neither evictions nor the floor.
-    return Outcome(bill, score["machines"], score.get("evictions"), *waits), score.get("floor", 0) / 1e6
+    outcome = Outcome(bill, score["machines"], score.get("evictions"), median, p95, longest)
+    return outcome, score.get("floor", 0) / 1e6

@@ -6,9 +6,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from api import Json
+from autoscalers import ostler_command
 from live import built, control_plane
+from machines import INSTANCE_TYPE
 from node_pools import objects, programs
-from node_pools.catalogue import INSTANCE_TYPE, load_offerings, price_table
+from node_pools.catalogue import load_offerings, price_table
 from node_pools.command import common_parser, integer_between, progress, workspace
 from node_pools.layout import PROBE, generate_layout, is_for_probe
 from node_pools.real_cluster import RealCluster, condition_status
@@ -74,7 +76,7 @@ class Contest:
         prices = self.lab.directory / "prices.txt"
         prices.write_text(price_table(self.cluster.layout.offerings))
         provider = {"prices_file": str(prices)}
-        command = programs.ostler_command(self.ostler, self.lab.directory, provider, batch={"idle": window})
+        command = ostler_command(self.ostler, self.lab.directory, provider, batch={"idle": window})
         self.lab.start(OSTLER, command, self.environment)
         self.cluster.wait_until("Ostler's first plan", programs.ostler_plans)
 

@@ -7,19 +7,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from api import Json
-from machines import ZONE, Shape
+from machines import CAPACITY_TYPE, INSTANCE_TYPE, ON_DEMAND, SPOT, ZONE, Shape
+from manifests import requirement
 from outcome import Failure
 
-INSTANCE_TYPE = "node.kubernetes.io/instance-type"
-CAPACITY_TYPE = "karpenter.sh/capacity-type"
 EFA = "vpc.amazonaws.com/efa"
-SPOT, ON_DEMAND = "spot", "on-demand"
 ZONES = ["us-east-1a", "us-east-1b", "us-east-1c"]
-
-
-def requirement(key: str, *values: str, operator: str = "In") -> Json:
-    return {"key": key, "operator": operator, "values": list(values)}
-
 
 # Every provider of Karpenter knows these labels.
 COMMON_REQUIREMENTS = [

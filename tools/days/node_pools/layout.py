@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import NamedTuple
 
-from machines import Shape
-from node_pools.catalogue import ON_DEMAND, SPOT, ZONES, Offering
+from machines import ON_DEMAND, SPOT, Shape
+from node_pools.catalogue import ZONES, Offering
 
 # The NodePool without a taint. Each of the others belongs to a team, whose pods select and tolerate it.
 GENERAL = "general"

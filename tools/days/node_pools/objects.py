@@ -4,16 +4,16 @@ import functools
 
 import manifests
 from api import Json
+from autoscalers import OSTLER_NAMESPACE
 from generate import Habits
-from machines import HOST, ZONE
-from node_pools.catalogue import CAPACITY_TYPE, INSTANCE_TYPE, ON_DEMAND, requirement
+from machines import CAPACITY_TYPE, HOST, INSTANCE_TYPE, ON_DEMAND, ZONE
+from manifests import requirement
 from node_pools.layout import GENERAL, NAMESPACES, App, Node, Spread
 from node_pools.resources import BUDGETS, DAEMON_SETS, NODE_CLAIMS, NODE_POOLS, REPLICA_SETS, Resource
 
 NODE_POOL_LABEL = "karpenter.sh/nodepool"
 # The key of the label and the taint by which a team's pods find their NodePool.
 TEAM_KEY = "pool"
-OSTLER_NAMESPACE = "ostler"
 OWN_NAMESPACES = [OSTLER_NAMESPACE, *NAMESPACES]
 CONTROLLERS = {resource.kind: resource for resource in (DAEMON_SETS, REPLICA_SETS)}
 

@@ -8,8 +8,10 @@ import time
 from pathlib import Path
 from typing import NamedTuple
 
+from autoscalers import ostler_command
+from machines import INSTANCE_TYPE
 from node_pools import objects, programs
-from node_pools.catalogue import INSTANCE_TYPE, load_offerings, price_table
+from node_pools.catalogue import load_offerings, price_table
 from node_pools.command import common_parser, integer_between, program, progress, workspace
 from node_pools.layout import Layout, generate_layout, is_for_probe
 from node_pools.mock.cluster import MockCluster
@@ -47,7 +49,7 @@ class Run:
 
         kubeconfig = directory / "kubeconfig"
         kubeconfig.write_text(json.dumps(kubeconfig_for(cluster.server.url)))
-        command = programs.ostler_command(ostler, directory, {"prices_url": cluster.server.url + PRICES_PATH})
+        command = ostler_command(ostler, directory, {"prices_url": cluster.server.url + PRICES_PATH})
         environment = {"KUBECONFIG": str(kubeconfig), "HOME": str(directory)}
         with self.log.open("w") as log:
             self.process = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)

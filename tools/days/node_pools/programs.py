@@ -1,16 +1,14 @@
-"""Starts the programs that are measured, and reads their CPU time, their memory and Ostler's metrics."""
+"""Reads the CPU time and the memory of the programs that are measured, and Ostler's metrics."""
 
 import ctypes
 import http.client
-import json
 import re
 import time
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
-from api import PATIENCE_S, Json
-from node_pools.objects import OSTLER_NAMESPACE
+from api import PATIENCE_S
 from outcome import Failure
 
 OSTLER_API = "127.0.0.1:8270"
@@ -40,19 +38,6 @@ def wait_until(what: str, is_done: Callable[[], object], check: Callable[[], Non
         if time.monotonic() > deadline:
             raise Failure(f"waited {PATIENCE_S} s in vain for {what}")
         time.sleep(interval_s)
-
-
-def ostler_command(program: Path, directory: Path, provider: Json, **workload: object) -> list[str | Path]:
-    """Writes the configuration that the chart has with `followNodePools=true`, with these further settings."""
-    following = {"kind": "kubernetes", "follow_node_pools": True, "namespace": OSTLER_NAMESPACE}
-    config = {
-        "workloads": {"cluster": following | {"lease": {"name": "ostler"}} | workload},
-        "providers": {"karpenter": provider},
-        "store": {"kubernetes": {"namespace": OSTLER_NAMESPACE, "name": "ostler"}},
-    }
-    file = directory / "ostler.yaml"
-    file.write_text(json.dumps(config, indent=1))
-    return [program, "run", "-f", file]
 
 
 def metric(address: str, name: str) -> list[float]:

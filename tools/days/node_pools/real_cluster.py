@@ -13,9 +13,8 @@ import autoscalers
 import manifests
 from api import Json
 from lab import Lab
-from machines import ZONE
 from node_pools import objects, programs
-from node_pools.catalogue import CAPACITY_TYPE, COMMON_REQUIREMENTS, Offering, requirement
+from node_pools.catalogue import COMMON_REQUIREMENTS, Offering
 from node_pools.layout import DAEMON_SETS, PROBE, App, Layout
 from node_pools.resources import BUDGETS, KWOK_NODE_CLASSES, NAMESPACES, NODE_CLAIMS, NODE_POOLS, NODES, PODS, Resource
 from outcome import Failure
@@ -161,14 +160,7 @@ def instance_types(offerings: list[Offering]) -> list[Json]:
 
     types = []
     for name, own in by_type.items():
-        priced = [
-            {
-                "Price": offering.price,
-                "Available": True,
-                "Requirements": [requirement(CAPACITY_TYPE, offering.capacity_type), requirement(ZONE, offering.zone)],
-            }
-            for offering in own
-        ]
+        priced = [autoscalers.kwok_offering(offering.price, offering.capacity_type, offering.zone) for offering in own]
         resources = own[0].allocatable() | autoscalers.kwok_capacity(own[0].shape).quantities()
         types.append(autoscalers.kwok_instance_type(name, resources, priced))
     return types

@@ -3,8 +3,8 @@
 import unittest
 from collections import Counter, defaultdict
 
-from machines import Shape
-from node_pools.catalogue import ON_DEMAND, SPOT, ZONES, Offering
+from machines import ON_DEMAND, SPOT, Shape
+from node_pools.catalogue import ZONES, Offering
 from node_pools.layout import Spread, generate_layout
 
 OFFERINGS = [

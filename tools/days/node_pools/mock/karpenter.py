@@ -3,9 +3,9 @@
 import json
 
 from api import Json
-from machines import HOST, ZONE
+from machines import CAPACITY_TYPE, HOST, INSTANCE_TYPE, ZONE
 from node_pools import objects
-from node_pools.catalogue import CAPACITY_TYPE, INSTANCE_TYPE, ZONES, Offering
+from node_pools.catalogue import ZONES, Offering
 from node_pools.mock.store import Key, Store, merged, timestamp
 from node_pools.resources import NODE_CLAIMS, NODES
 

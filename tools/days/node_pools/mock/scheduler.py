@@ -6,7 +6,8 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 
 from api import Json
-from node_pools.catalogue import ON_DEMAND, ZONES, Offering
+from machines import ON_DEMAND
+from node_pools.catalogue import ZONES, Offering
 from node_pools.layout import App, Spread
 from node_pools.objects import TEAM_KEY
 
