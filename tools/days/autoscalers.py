@@ -56,12 +56,35 @@ def ostler_command(program: Path, directory: Path, provider: Json, **workload: o
     return [program, "run", "-f", file]
 
 
-def ostler(program: Path, lab: Lab, day: Day, settings: Settings) -> Autoscaler:
-    """Ostler as the chart installs it. Its timers are the defaults for a NodePool, divided by the speed."""
+def consolidate_after(settings: Settings) -> str:
+    """Karpenter accepts only whole seconds."""
+    return f"{round(CONSOLIDATE_AFTER_S / settings.speed)}s"
+
+
+def ostler_timers(settings: Settings) -> Json:
+    """The settings of a workload that has the default timers for a NodePool, divided by the speed."""
 
     def compressed(seconds: float) -> str:
         return f"{round(seconds / settings.speed * 1000)}ms"
 
+    return {
+        "batch": {"idle": BATCH_IDLE, "max": BATCH_MAX},
+        # The scheduler needs at least 200 real milliseconds to see a taint.
+        "drain": {"settle": compressed(max(2, 0.2 * settings.speed)), "load_balancers": compressed(10)},
+        "cost": {"lifetime": compressed(3600)},
+        "scale_down": {
+            "unneeded": compressed(300),
+            "empty": compressed(60),
+            "move_cost": compressed(600),
+            "delay_after_failure": compressed(180),
+            "pending_hold": compressed(900),
+            **settings.scale_down(),
+        },
+    }
+
+
+def ostler(program: Path, lab: Lab, day: Day, settings: Settings) -> Autoscaler:
+    """Ostler as the chart installs it, with compressed timers."""
     # Karpenter's simulated cloud exports no prices.
     lines = []
     for name, zone, capacity_type, price in offerings(day, settings):
@@ -73,23 +96,7 @@ def ostler(program: Path, lab: Lab, day: Day, settings: Settings) -> Autoscaler:
     prices.write_text("\n".join(lines))
 
     lab.api.create(NAMESPACES, {"metadata": {"name": OSTLER_NAMESPACE}})
-    command = ostler_command(
-        program,
-        lab.directory,
-        {"prices_file": str(prices)},
-        batch={"idle": BATCH_IDLE, "max": BATCH_MAX},
-        # The scheduler needs real time to see a taint.
-        drain={"settle": compressed(max(2, 0.2 * settings.speed)), "load_balancers": compressed(10)},
-        cost={"lifetime": compressed(3600)},
-        scale_down={
-            "unneeded": compressed(300),
-            "empty": compressed(60),
-            "move_cost": compressed(600),
-            "delay_after_failure": compressed(180),
-            "pending_hold": compressed(900),
-            **settings.scale_down(),
-        },
-    )
+    command = ostler_command(program, lab.directory, {"prices_file": str(prices)}, **ostler_timers(settings))
     return Autoscaler(command, {"KUBECONFIG": str(lab.kubeconfig), "HOME": str(lab.directory)})
 
 
@@ -143,8 +150,7 @@ def node_pool(day: Day, settings: Settings) -> Json:
         "template": {"spec": {"requirements": requirements, "expireAfter": "Never", "nodeClassRef": NODE_CLASS}},
         "disruption": {
             "consolidationPolicy": settings.policy,
-            # Karpenter accepts only whole seconds.
-            "consolidateAfter": f"{round(CONSOLIDATE_AFTER_S / settings.speed)}s",
+            "consolidateAfter": consolidate_after(settings),
             "budgets": [{"nodes": BUDGET}],
         },
     }

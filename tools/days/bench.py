@@ -104,7 +104,7 @@ def play(day: Day, args: argparse.Namespace, directory: Path) -> Result:
     measured = day.after(settings.warm_up_s)
     floor = 0 if args.spot else simulate(measured, settings, args.ostler, directory, boot_s=0)[1]
     outcomes = side_by_side(day, settings, args.ostler, directory)
-    prediction = predict(args.ostler, directory, outcomes, args.speed) if args.predict else None
+    prediction = predict(args.ostler, directory, day, settings, outcomes) if args.predict else None
     return Result(measured, outcomes, floor, prediction)
 
 

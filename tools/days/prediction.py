@@ -5,8 +5,12 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
+import autoscalers
 from api import Json
+from generate import Day
+from machines import CAPACITY_TYPE, ZONE
 from outcome import Failure, Outcome
+from settings import Settings
 
 # The directory of the recording, within that of the run.
 RECORDING = "recording"
@@ -56,21 +60,40 @@ def outcome(row: Json, speed: float) -> Outcome:
     return Outcome(row["cost"] * speed, row["launches"], row["evictions"], median, p95, longest)
 
 
-def savings(ostler: Path, directory: Path, recorded: str) -> Json:
-    """Plays the recording of one autoscaler with the file under which Ostler ran."""
-    recording, file = directory / recorded / RECORDING, directory / "ostler" / "ostler.yaml"
+def configuration(day: Day, settings: Settings) -> Json:
+    """What the live Ostler makes of its NodePool. The recording's own conversion lacks the made-up instance types."""
+    offerings = {
+        f"{name}-{capacity_type}-{zone}": {
+            "instance_type": name,
+            "price": price,
+            "resources": day.machines[name].allocatable.quantities() | {"pods": autoscalers.MAX_PODS},
+            "labels": {ZONE: zone, CAPACITY_TYPE: capacity_type},
+        }
+        for name, zone, capacity_type, price in autoscalers.offerings(day, settings)
+    }
+    pool: Json = {"provider": "cloud", "max": 2000, "offerings": offerings}
+    pool["scale_down"] = {"consolidate_after": autoscalers.consolidate_after(settings)}
+
+    workload: Json = {"kind": "kubernetes", "pools": {"default": pool}} | autoscalers.ostler_timers(settings)
+    workload["scale_down"]["budgets"] = {"default": {"nodes": autoscalers.BUDGET}}
+    return {"workloads": {"cluster": workload}, "providers": {"cloud": {"type": "kwok"}}}
+
+
+def savings(ostler: Path, recording: Path, file: Path) -> Json:
     command = [str(ostler), "savings", f"--from={recording}", f"--file={file}", "--json"]
     done = subprocess.run(command, capture_output=True, text=True)
     if done.returncode:
-        raise Failure(f"`ostler savings` failed: {done.stderr or done.stdout}")
+        raise Failure(f"`ostler savings` failed: {(done.stderr or done.stdout)[-2000:]}")
     result: Json = json.loads(done.stdout)
     return result
 
 
-def predict(ostler: Path, directory: Path, live: dict[str, Outcome], speed: float) -> Prediction:
-    theirs, own = savings(ostler, directory, "karpenter"), savings(ostler, directory, "ostler")
+def predict(ostler: Path, directory: Path, day: Day, settings: Settings, live: dict[str, Outcome]) -> Prediction:
+    file = directory / "prediction.yaml"
+    file.write_text(json.dumps(configuration(day, settings), indent=1))
+    theirs, own = (savings(ostler, directory / side / RECORDING, file) for side in ("karpenter", "ostler"))
     return Prediction(
-        actual=Pair(outcome(theirs["actual"], speed), live["Karpenter"]),
-        predicted=Pair(outcome(theirs["rows"][0], speed), live["Ostler"]),
-        replayed=Pair(outcome(own["rows"][0], speed), live["Ostler"]),
+        actual=Pair(outcome(theirs["actual"], settings.speed), live["Karpenter"]),
+        predicted=Pair(outcome(theirs["rows"][0], settings.speed), live["Ostler"]),
+        replayed=Pair(outcome(own["rows"][0], settings.speed), live["Ostler"]),
     )

@@ -144,7 +144,12 @@ async def benchmarks(suite: Suite) -> None:
         "karpenter": 0,
         "kuberay": KUBERAY,
     }
-    await suite.run(*(benchmark(name, share) for name, share in cores.items()))
+    live_day = ["make", "bench-day", "SMALLEST=1", "LIVE=1", "KIND=mixed", "SPEED=24", "SPOT=1", "PREDICT=1"]
+    await suite.run(
+        *(benchmark(name, share) for name, share in cores.items()),
+        # Each side of the day makes namespaces of its own.
+        Job("benchmarks", "a live day", live_day, 2 * CONTROL_PLANE, user="namespace-root"),
+    )
 
 
 async def tools(suite: Suite) -> None:

@@ -89,7 +89,7 @@ def may_change_user() -> bool:
     """In some containers, not even root may."""
     try:
         subprocess.run(["true"], user="nobody", extra_groups=[], check=True)
-    except (OSError, KeyError):
+    except OSError, KeyError:
         return False
     return True
 
