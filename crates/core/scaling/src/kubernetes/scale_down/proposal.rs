@@ -52,6 +52,9 @@ pub(super) enum Obstacle {
     NoRoomInLastSearch(KeepReason),
     /// The machine's pods have room, but only the next search for savings can tell whether it is the best to remove.
     AwaitsSearch,
+    /// The last search found no room for the machine's pods, but they have some now. So a replacement that it has
+    /// chosen for the machine is outdated.
+    HasRoomAgain,
     /// The pods have room, but not where kube-scheduler would put them.
     CannotDrain(DrainError),
     /// The machine is to receive the pods of another machine.

@@ -16,6 +16,7 @@ use super::drain_simulator::{DrainError, DrainFailure, DrainSimulator, Trial};
 use super::headroom_tracker::is_worthwhile_after_restoring;
 use super::proposal::{Obstacle, Proposal};
 use super::verdict::Verdict;
+use super::waiting;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
 use crate::kubernetes::bound_pods::PodRole;
@@ -191,7 +192,11 @@ impl Selection<'_, '_> {
         match self.tight_drains.try_change(self.sim, &Change::removal(machine)) {
             Ok(trial) if only_saves_money(self.sim, removal) && !self.sim.may_select(machine) => {
                 self.tight_drains.undo(self.sim, trial);
-                self.reject(machine, Obstacle::AwaitsSearch);
+                let had_no_room = self.sim.finding(machine).is_some_and(|finding| finding.no_room.is_some());
+                self.reject(
+                    machine,
+                    if had_no_room { Obstacle::HasRoomAgain } else { Obstacle::AwaitsSearch },
+                );
                 return false;
             }
             Ok(trial) => {
@@ -361,7 +366,22 @@ impl Selection<'_, '_> {
         if machine_info.in_move_backoff {
             return Some(Obstacle::NotWorthMoving(KeepReason::MoveBackoff));
         }
+        // No replacement is launched for pods that have room by now, so check that again once the wait is over.
+        if self.may_be_replaced_now(machine) {
+            return None;
+        }
         sim.known_lack_of_room(machine).cloned().map(Obstacle::NoRoomInLastSearch)
+    }
+
+    /// Whether the last search has chosen to replace the machine, and its wait may be over.
+    fn may_be_replaced_now(&self, machine: MachineIx) -> bool {
+        let Some(share) = self.sim.finding(machine).and_then(|finding| finding.replacement) else {
+            return false;
+        };
+        // Machines that have overspent share the first of their waits.
+        let wait = waiting::removal_wait(self.sim, self.candidates, machine, share.hourly_saving);
+        let end = if share.has_overspent { wait.earliest_end } else { wait.ends_at };
+        end <= self.sim.input.now
     }
 }
 

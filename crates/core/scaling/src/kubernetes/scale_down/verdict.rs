@@ -159,6 +159,7 @@ impl<'a> Candidates<'a> {
                 Verdict::Stuck(blocker_or(self.reason_for_error(sim, machine, error)))
             }
             Obstacle::AwaitsSearch => Verdict::Stuck(blocker_or(KeepReason::NotExamined)),
+            Obstacle::HasRoomAgain => Verdict::Needed(blocker_or(KeepReason::NotExamined)),
             Obstacle::ReceivesPods => Verdict::Stuck(blocker_or(KeepReason::ReceivesPods)),
             Obstacle::AboveThreshold => {
                 Verdict::Stuck(blocker_or(utilization::above_threshold_reason(sim, machine)))

@@ -32,6 +32,22 @@ fn a_chosen_replacement_is_dropped_if_it_no_longer_saves_money() {
 }
 
 #[test]
+fn a_chosen_replacement_is_dropped_if_its_pods_have_room_by_now() {
+    check(
+        "node n1 large
+         pods 1 a cpu=1 mem=1 on=n1",
+        "node n1 large
+         node n2 large
+         pods 1 a cpu=1 mem=1 on=n1
+         pods 1 b cpu=6 mem=1 on=n2",
+        &expect![[r#"
+            keep n1: not_looked_at
+            keep n2: not_looked_at
+        "#]],
+    );
+}
+
+#[test]
 fn a_new_replacement_waits_for_the_next_search() {
     check(
         "node n1 large
