@@ -11,7 +11,7 @@
 
 use crate::claim::AZURE_GROUP;
 use crate::node_pool::{self, HASH, HASH_VERSION};
-use crate::renewal::drift;
+use crate::renewal::{NODE_POOL_DRIFTED, drift};
 use kube::ResourceExt;
 use kube::api::{DynamicObject, ListParams};
 use ostler_config::{NodeClaimsTemplate, NodePoolOrigin};
@@ -24,7 +24,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// The reasons of the `Drifted` condition that an edit of the NodePool causes.
-const EDIT_DRIFT_REASONS: [&str; 2] = ["NodePoolDrifted", "RequirementsDrifted"];
+const EDIT_DRIFT_REASONS: [&str; 2] = [NODE_POOL_DRIFTED, "RequirementsDrifted"];
 /// A claim that is created up to this long after Ostler has seen an edit of the NodePool may still have the old spec,
 /// because its launch was planned earlier. This also allows for the clock skew of the API server.
 const LAUNCHED_WITHIN: Millis = Millis::secs(30);
@@ -35,6 +35,15 @@ const LAUNCHED_WITHIN: Millis = Millis::secs(30);
 /// nodes drift too. An adopted claim can have drifted through an edit that Ostler has never seen.
 pub(crate) fn why_outdated(origin: &NodePoolOrigin, claim: &DynamicObject) -> Option<String> {
     let reason = drift(claim).filter(|drift| EDIT_DRIFT_REASONS.contains(&&*drift.reason))?.reason;
+
+    // Karpenter can report the drift before Ostler has read the edit. Until then, a replacement would get the claim's
+    // own hash, and drift too.
+    if reason == NODE_POOL_DRIFTED
+        && origin.hash.is_some()
+        && origin.hash.as_ref() == claim.annotations().get(HASH)
+    {
+        return None;
+    }
 
     // Only a followed pool has `changed_at`: the time at which Ostler last saw the NodePool's template change.
     let changed_at = origin.changed_at.as_ref().and_then(|time| time.parse().ok()).map(timestamp);
@@ -171,25 +180,41 @@ pub(crate) fn hash_annotations(origin: &NodePoolOrigin) -> impl Iterator<Item = 
 mod tests {
     use super::*;
 
+    fn origin(followed: bool) -> NodePoolOrigin {
+        NodePoolOrigin {
+            name: "general".into(),
+            hash: None,
+            hash_version: None,
+            renew_drifted: true,
+            followed,
+            changed_at: None,
+        }
+    }
+
     #[test]
     fn drift_from_before_the_handover_is_renewed_but_not_that_of_new_claims() {
         let is_outdated = |name: &str, instance: &str, followed: bool| {
             let drifted = json!({"type": "Drifted", "status": "True", "reason": "NodePoolDrifted"});
             let metadata = json!({"name": name, "annotations": {tags::INSTANCE: instance}});
             let claim = json!({"metadata": metadata, "status": {"conditions": [drifted]}});
-            let origin = NodePoolOrigin {
-                name: "general".into(),
-                hash: None,
-                hash_version: None,
-                renew_drifted: true,
-                followed,
-                changed_at: None,
-            };
-            why_outdated(&origin, &serde_json::from_value(claim).unwrap()).is_some()
+            why_outdated(&origin(followed), &serde_json::from_value(claim).unwrap()).is_some()
         };
 
         assert!(is_outdated("general-x7k2p", "general-x7k2p", true));
         assert!(!is_outdated("general-x7k2p", "general-x7k2p", false));
         assert!(!is_outdated("i-1-1", "i-1", true));
+    }
+
+    #[test]
+    fn a_drifted_claim_is_renewed_only_once_the_new_hash_is_known() {
+        let drifted = json!({"type": "Drifted", "status": "True", "reason": "NodePoolDrifted"});
+        let metadata = json!({"name": "adopted", "annotations": {tags::INSTANCE: "adopted", HASH: "old"}});
+        let claim = json!({"metadata": metadata, "status": {"conditions": [drifted]}});
+        let claim = serde_json::from_value(claim).unwrap();
+
+        for (hash, is_outdated) in [("old", false), ("new", true)] {
+            let origin = NodePoolOrigin { hash: Some(hash.into()), ..origin(true) };
+            assert_eq!(why_outdated(&origin, &claim).is_some(), is_outdated, "{hash}");
+        }
     }
 }
