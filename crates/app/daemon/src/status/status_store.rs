@@ -95,18 +95,12 @@ struct WorkloadEntry {
     cluster: Option<Arc<Cluster>>,
     /// The latest plan that has taken effect. `None` before the first.
     plan: Option<Arc<Plan>>,
+    /// Whether Karpenter ran a pool at the time of the latest plan.
+    has_other_autoscaler: bool,
     /// While Karpenter runs a pool, the input of the latest plan, until the handover has been previewed for it.
     snapshot_to_preview: Option<Arc<Snapshot>>,
     /// What would become of each of Karpenter's nodes. `None` before the first preview.
     previews: Option<Arc<BTreeMap<NodeId, NodePreview>>>,
-}
-
-impl WorkloadEntry {
-    /// Whether this is a Kubernetes cluster in shadow mode that has been planned, but not previewed.
-    fn awaits_first_preview(&self) -> bool {
-        let is_shadow = self.plan.as_ref().is_some_and(|plan| plan.report.hold == Some(HoldReason::Shadow));
-        is_shadow && self.cluster.is_some() && self.previews.is_none()
-    }
 }
 
 impl StatusStore {
@@ -246,10 +240,10 @@ impl StatusStore {
     pub(crate) fn queue_preview(&self, snapshot: &Arc<Snapshot>) {
         let mut state = self.state.lock();
         let entry = state.workload_entry(&self.connections, &snapshot.workload);
-        let has_other_autoscaler = snapshot.kubernetes().is_some_and(|(policy, _)| {
+        entry.has_other_autoscaler = snapshot.kubernetes().is_some_and(|(policy, _)| {
             policy.shadow || policy.pools.values().any(|rules| rules.is_suspended)
         });
-        if has_other_autoscaler {
+        if entry.has_other_autoscaler {
             entry.snapshot_to_preview = Some(snapshot.clone());
         } else {
             entry.snapshot_to_preview = None;
@@ -268,7 +262,10 @@ impl StatusStore {
 
     /// Records what would become of Karpenter's nodes after a handover.
     pub(crate) fn record_previews(&self, workload: &WorkloadId, previews: BTreeMap<NodeId, NodePreview>) {
-        if let Some(entry) = self.lock_for_update().workloads.get_mut(workload) {
+        // The last NodePool may have been handed over while the preview was running.
+        if let Some(entry) = self.lock_for_update().workloads.get_mut(workload)
+            && entry.has_other_autoscaler
+        {
             entry.previews = Some(Arc::new(previews));
         }
     }
@@ -382,6 +379,12 @@ impl State {
 }
 
 impl WorkloadEntry {
+    /// Whether this is a Kubernetes cluster in shadow mode that has been planned, but not previewed.
+    fn awaits_first_preview(&self) -> bool {
+        let is_shadow = self.plan.as_ref().is_some_and(|plan| plan.report.hold == Some(HoldReason::Shadow));
+        is_shadow && self.cluster.is_some() && self.previews.is_none()
+    }
+
     /// The entry of a workload that has not been observed or planned yet.
     fn new(connections: &Connections, id: &WorkloadId) -> Self {
         let status = WorkloadStatus {
@@ -402,6 +405,7 @@ impl WorkloadEntry {
             nodes: Arc::default(),
             cluster: None,
             plan: None,
+            has_other_autoscaler: false,
             snapshot_to_preview: None,
             previews: None,
         }
