@@ -7,6 +7,7 @@ use kube::ResourceExt;
 use kube::api::DynamicObject;
 use ostler_e2e::ostler_binary;
 use ostler_model::kube::{NODE_POOL, OSTLER_POOL_LABEL};
+use ostler_provider_nodeclaims::node_pool::HASH;
 use ostler_testkit::kube::{program, wait_until};
 use ostler_testkit::{helm, project};
 use serde_json::{Value, json};
@@ -15,7 +16,6 @@ use std::time::{Duration, Instant};
 
 const PAGE: &str = include_str!("../../../../docs/getting-started/eks.md");
 const CATEGORY: &str = "karpenter.k8s.aws/instance-category";
-const HASH: &str = "karpenter.sh/nodepool-hash";
 const EDIT_WITHIN: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod, Secret};
 use kube::api::{Api, DeleteParams, Patch};
 use kube::{Client, ResourceExt};
 use ostler_e2e::ostler_binary;
+use ostler_testkit::last_lines;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -52,7 +53,10 @@ pub(super) async fn serve(account: &Account, service: &str) {
                 (true, Some(_)) => _ = pods.delete(&name, &DeleteParams::default().grace_period(0)).await,
                 (true, None) => process.stop().await,
                 (false, Some(exit)) => {
-                    panic!("pod {name} has ended with {exit}\n{}", last_log_lines(account))
+                    panic!(
+                        "pod {name} has ended with {exit}\n{}",
+                        last_lines(account.ostler_log().lines(), 14)
+                    )
                 }
                 (false, None) => process.probe(&pods, &name).await,
             }
@@ -62,10 +66,6 @@ pub(super) async fn serve(account: &Account, service: &str) {
 }
 
 /// The end of what the pods have logged, with the newest line first.
-fn last_log_lines(account: &Account) -> String {
-    Vec::from_iter(account.ostler_log().lines().rev().take(15)).join("\n")
-}
-
 async fn report_nodes(client: &Client) {
     let nodes: Api<Node> = Api::all(client.clone());
     for (name, zone) in NODES.into_iter().zip(["us-east-1a", "us-east-1b"]) {

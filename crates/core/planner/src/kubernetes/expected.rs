@@ -212,6 +212,8 @@ impl ExpectedNode {
         let declared = offering.node.as_deref().cloned().unwrap_or_default();
         let mut extra_taints = self.undeclared_taints;
         extra_taints.retain(|taint| !declared.taints.contains(taint));
+        let mut taints = declared.taints;
+        taints.append(&mut extra_taints);
 
         // A declared resource stays even if no node has shown it, since a device plugin may register late.
         let mut allocatable = offering.resources.clone();
@@ -220,7 +222,7 @@ impl ExpectedNode {
         let mut node = KubeNode {
             id: NodeId::new(offering.id.clone()),
             labels,
-            taints: [declared.taints, extra_taints].concat(),
+            taints,
             unschedulable: false,
             allocatable,
             attach_limits: declared.attach_limits.into_iter().chain(self.attach_limits).collect(),

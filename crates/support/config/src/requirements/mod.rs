@@ -40,7 +40,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The maximum number of pools with `requirements` in a workload. Each may expand to thousands of offerings.
-const MAX_POOLS: usize = 200;
+pub const MAX_POOLS: usize = 200;
 
 settings! {
     /// Selects the instance types of a pool by their labels, as in a Karpenter NodePool.

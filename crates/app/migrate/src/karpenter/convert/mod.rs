@@ -23,6 +23,7 @@ use crate::common::convert::{Converted, InvalidObject, parse_seconds};
 use crate::common::survey::PodSurvey;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ListParams};
+use ostler_config::MAX_POOLS;
 use ostler_config::NodeClass;
 use ostler_config::write_settings;
 use ostler_kube_client::fields::{name, text};
@@ -31,8 +32,6 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
-/// The most NodePools that Ostler converts or follows, because a workload can have no more pools with `requirements`.
-pub(crate) const POOLS_MAX: usize = 200;
 /// NVIDIA's label with the number of time slices of each GPU.
 pub(crate) const GPU_REPLICAS: &str = "nvidia.com/gpu.replicas";
 /// The fields of a NodePool that the converter knows, by the JSON pointer of their parent.
@@ -134,9 +133,9 @@ pub fn configuration(
         let pool_budgets = budget::convert(&mut source)?;
         let pool = pool::convert(&mut source, types, objects)?;
         let earlier_with_requirements = pools.values().filter(|pool| !pool["requirements"].is_null()).count();
-        if earlier_with_requirements == POOLS_MAX && !pool["requirements"].is_null() {
+        if earlier_with_requirements == MAX_POOLS && !pool["requirements"].is_null() {
             let problem =
-                format!("is that of one NodePool too many: Ostler manages at most {POOLS_MAX} NodePools");
+                format!("is that of one NodePool too many: Ostler manages at most {MAX_POOLS} NodePools");
             return Err(source.invalid("/metadata/name", &problem));
         }
         are_types_built_in &= offerings::is_on_aws(object);

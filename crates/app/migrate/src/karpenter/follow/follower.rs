@@ -163,8 +163,8 @@ impl Follower {
         let name = name(node_pool);
         let reference = class_reference(node_pool);
         let last = self.saved_settings.0.get(name);
-        if last.is_none() && self.saved_settings.0.len() >= convert::POOLS_MAX {
-            return Err(format!("Ostler follows at most {} NodePools", convert::POOLS_MAX));
+        if last.is_none() && self.saved_settings.0.len() >= ostler_config::MAX_POOLS {
+            return Err(format!("Ostler follows at most {} NodePools", ostler_config::MAX_POOLS));
         }
 
         // Fail if the user's limits or budgets are not known, so that the last valid settings stay.
