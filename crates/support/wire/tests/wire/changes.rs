@@ -135,6 +135,18 @@ fn format_3_opens_whole() {
     assert!(frames.iter().flat_map(|frame| &frame.busy.set).any(|&(_, is_busy)| is_busy));
 }
 
+/// `ostler record` wrote this beside a real Ray, in which a placement group of two bundles ran without being pending.
+#[test]
+fn running_placement_groups_open() {
+    let (frames, is_cut_off) =
+        read(&std::fs::read("tests/format_3/running-group.changes").expect("a sample"));
+    let started: Vec<_> = frames.iter().flat_map(|frame| &frame.gangs.set).collect();
+    let ended: Vec<_> = frames.iter().flat_map(|frame| &frame.gangs.gone).collect();
+
+    let (id, group) = started.last().expect("a group");
+    assert_eq!((group.bundles[0].count, ended, is_cut_off), (2, vec![id], false));
+}
+
 /// Release 0.6.0 wrote these with `ostler run --record`, so they also have its policy, its pools and their nodes.
 #[test]
 fn recordings_of_a_running_autoscaler_open_whole() {
