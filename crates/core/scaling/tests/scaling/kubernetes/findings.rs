@@ -17,47 +17,67 @@ fn check(searched: &str, present: &str, expected: &Expect) {
     expected.assert_eq(&apply::text(&world, &decision));
 }
 
+/// Two full small nodes cost as much as one large node, and three cost more.
+const TWO_SMALL: &str = "node n1 small
+                         node n2 small
+                         pods 1 a cpu=1.8 mem=1 on=n1
+                         pods 1 b cpu=1.8 mem=1 on=n2";
+
+fn three_small() -> String {
+    format!("{TWO_SMALL}\nnode n3 small\npods 1 c cpu=1.8 mem=1 on=n3")
+}
+
+#[test]
+fn a_later_plan_launches_the_chosen_replacement() {
+    check(
+        &three_small(),
+        &three_small(),
+        &expect![[r#"
+        replace n1 n2 n3 by large x1
+        keep n1: replacement_coming, unneeded
+        keep n2: replacement_coming, unneeded
+        keep n3: replacement_coming, unneeded
+    "#]],
+    );
+}
+
 #[test]
 fn a_chosen_replacement_is_dropped_if_it_no_longer_saves_money() {
     check(
-        "node n1 large
-         pods 1 a cpu=1 mem=1 on=n1",
-        "node n1 large
-         pods 1 a cpu=1 mem=1 on=n1
-         pods 1 b cpu=6 mem=1 on=n1",
+        &three_small(),
+        TWO_SMALL,
         &expect![[r#"
-            keep n1: no_place pod a-00000,why alone
-        "#]],
+        keep n1: no_place pod a-00000,why full
+        keep n2: no_place pod b-00001,why full
+    "#]],
     );
 }
 
 #[test]
 fn a_chosen_replacement_is_dropped_if_its_pods_have_room_by_now() {
+    let with_room = format!("{}\nnode n4 large\npods 1 d cpu=6 mem=1 on=n4", three_small());
     check(
-        "node n1 large
-         pods 1 a cpu=1 mem=1 on=n1",
-        "node n1 large
-         node n2 large
-         pods 1 a cpu=1 mem=1 on=n1
-         pods 1 b cpu=6 mem=1 on=n2",
+        &three_small(),
+        &with_room,
         &expect![[r#"
-            keep n1: not_looked_at
-            keep n2: not_looked_at
-        "#]],
+        keep n1: not_looked_at
+        keep n2: not_looked_at
+        keep n3: not_looked_at
+        keep n4: no_place pod d-00003,why full
+    "#]],
     );
 }
 
 #[test]
 fn a_new_replacement_waits_for_the_next_search() {
     check(
-        "node n1 large
-         pods 1 a cpu=1 mem=1 on=n1
-         pods 1 b cpu=6 mem=1 on=n1",
-        "node n1 large
-         pods 1 a cpu=1 mem=1 on=n1",
+        TWO_SMALL,
+        &three_small(),
         &expect![[r#"
-            keep n1: no_place pod a-00000,why alone
-        "#]],
+        keep n1: no_place pod a-00000,why full
+        keep n2: no_place pod b-00001,why full
+        keep n3: no_place pod c-00002,why full
+    "#]],
     );
 }
 
