@@ -1,4 +1,4 @@
-# Queued tasks keep closed nodes busy, so after `drain_grace` the nodes above the maximum should be drained.
+# Ray queues the tasks on one node, which stays full even if it is closed. So the two others should be removed.
 end: 25min
 providers:
   cloud: {boots: 90s, stops: 60s}

@@ -107,6 +107,7 @@ fn up(instance: &case::Instance, node: &case::RayNode) -> RunningNode {
         busy: node.idle_duration_ms == 0,
         stateful: false,
         closed: false,
+        holds_queue: false,
     }
 }
 

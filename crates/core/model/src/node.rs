@@ -59,10 +59,16 @@ pub struct Closing {
     pub state: ClosingState,
     /// Whether the node stores objects, or has a worker that owns objects, actors or tasks. They would be lost with it.
     pub holds_results: bool,
+    /// How many tasks have started on the closed node since it last became smaller.
+    pub refills: u32,
     /// For each resource, the largest amount that one task or bundle on the node uses. `None` if that is unknown, or if
     /// the node has work that is not expected to end: a driver, or an actor outside a placement group.
     pub largest_work: Option<Resources>,
 }
+
+/// After this many refills in a row, a closed node is taken to hold Ray's queue. Any other node is refilled only if a
+/// task arrives before the next resize, which happens at most about every second time.
+const REFILLS_OF_QUEUE: u32 = 10;
 
 /// Whether a Ray node takes new work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -116,6 +122,13 @@ impl Node {
     /// Whether this is a Ray node that Ostler has closed to new work.
     pub fn is_closed(&self) -> bool {
         self.closing.as_ref().is_some_and(|closing| closing.state == ClosingState::Closed)
+    }
+
+    /// Whether this is a closed Ray node on which tasks queue. If all nodes are full and the driver's is too small for
+    /// a task, Ray queues the task on one of a few workers. Such a worker starts it the moment that CPUs are freed, so
+    /// closing has no effect.
+    pub fn holds_queue(&self) -> bool {
+        self.closing.as_ref().is_some_and(|closing| closing.refills >= REFILLS_OF_QUEUE)
     }
 
     /// Whether this Ray node is known to store objects, or to have a worker that owns objects, actors or tasks.

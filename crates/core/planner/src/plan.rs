@@ -256,7 +256,7 @@ fn reconcile(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestam
     recheck::retry_cheapest_offering(draft);
     steps::drain_reclaimed_machines(draft, observed_at);
     steps::start_installs(draft);
-    closing::close_nodes(draft, state);
+    closing::close_nodes(draft);
 
     // Report the result.
     steps::report_shadow_decisions(draft);

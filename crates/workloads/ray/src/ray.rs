@@ -60,8 +60,10 @@ pub struct RayWorkload {
     raylets: Mutex<Arc<Raylets>>,
     /// Whether the setting `consolidate` was on in the last status update.
     consolidates: AtomicBool,
-    /// Finds out what runs on each node. `None` unless consolidation is enabled, or a node is closed.
-    task_scanner: Mutex<Option<TaskScanner>>,
+    /// Whether the policy was `ray-exact` in the last status update.
+    is_ray_exact: AtomicBool,
+    /// Finds out what runs on the nodes, and what their workers own.
+    task_scanner: TaskScanner,
     closer: Closer,
     idle_times: Mutex<IdleTimes>,
 }
@@ -84,7 +86,8 @@ impl RayWorkload {
             raylets: Mutex::default(),
             idle_times: Mutex::default(),
             consolidates: AtomicBool::new(false),
-            task_scanner: Mutex::default(),
+            is_ray_exact: AtomicBool::new(false),
+            task_scanner: TaskScanner::default(),
         }
     }
 
@@ -125,13 +128,12 @@ impl RayWorkload {
         node: &NodeId,
         request: &DrainRequest,
     ) -> Result<Option<&'static str>, WorkloadError> {
-        // Unless Ostler closes nodes, an idle one is left to Ray's check, as under Ray's own autoscaler. Mandatory
-        // drains go ahead regardless. Before the first status update, as after a restart, Ostler may be closing nodes.
+        // Mandatory drains go ahead regardless. An idle node is left to Ray's own check if Ostler must decide exactly
+        // as Ray's autoscaler does, or if this Ray is too old to close nodes.
         let raylet = self.raylets.lock().get(node).cloned();
-        let may_close_nodes = self.task_scanner.lock().is_some()
-            || (raylet.is_some() && self.last_generation.load(Ordering::Relaxed) == 0);
-        let is_left_to_ray = request.cause.must_be_empty() && !may_close_nodes;
         let is_voluntary = request.needs_idle_ray_node() || request.cause.motive().is_discretionary();
+        let is_left_to_ray =
+            request.cause.must_be_empty() && (raylet.is_none() || self.is_ray_exact.load(Ordering::Relaxed));
         if is_left_to_ray || !is_voluntary {
             return Ok(None);
         }
@@ -146,16 +148,8 @@ impl RayWorkload {
             return Ok(None);
         }
         let session = self.connection.session().await?;
-        let workers =
-            raylets::fetch_worker_stats(self.connection.config(), &session.gcs_client, raylet.address);
-        if let Some(workers) = workers.await {
-            return Ok(raylets::describe_owners(&workers));
-        }
-
-        // A raylet that Ostler cannot reach at all must not keep its machine forever.
-        let has_answered_before =
-            self.task_scanner.lock().as_ref().is_some_and(|scanner| scanner.has_sample(node));
-        Ok(has_answered_before.then_some(raylets::NO_RESPONSE_REASON))
+        let config = self.connection.config();
+        Ok(self.task_scanner.check_owners(config, &session.gcs_client, node, raylet.address).await)
     }
 
     /// Adds to the state which nodes are closed or could be, and what runs on them.
@@ -182,10 +176,9 @@ impl RayWorkload {
         self.raylets.lock().clone_from(&raylets);
         closer::annotate_nodes(&records, &raylets, nodes);
         self.idle_times.lock().correct(&records, nodes, Instant::now());
-        if let Some(scanner) = self.task_scanner.lock().as_mut() {
-            scanner.continue_scanning(config, gcs_client, &raylets);
-            scanner.annotate_nodes(nodes, self.consolidates.load(Ordering::Relaxed));
-        }
+        let consolidates = self.consolidates.load(Ordering::Relaxed);
+        self.task_scanner.continue_scanning(config, gcs_client, &raylets, &records, consolidates);
+        self.task_scanner.annotate_nodes(nodes, consolidates);
 
         self.closer.update_cluster(ObservedCluster {
             at: Instant::now(),
@@ -237,15 +230,6 @@ impl RayWorkload {
 
         if let Err(error) = self.connection.call("ReportClusterConfig", send).await {
             tracing::debug!(%error, "could not tell Ray what the cluster can become");
-        }
-    }
-
-    fn set_task_scanner_enabled(&self, is_enabled: bool) {
-        let mut scanner = self.task_scanner.lock();
-        if is_enabled {
-            scanner.get_or_insert_default();
-        } else {
-            *scanner = None;
         }
     }
 
@@ -384,7 +368,7 @@ impl Workload for RayWorkload {
         // The update also configures what later observations must look for.
         self.former_head.lock().clone_from(&status.former_head);
         self.consolidates.store(status.consolidates_tasks, Ordering::Relaxed);
-        self.set_task_scanner_enabled(status.consolidates_tasks || !status.closed_nodes.is_empty());
+        self.is_ray_exact.store(status.is_ray_exact, Ordering::Relaxed);
         self.closer.set_closed(&status.closed_nodes);
         if status.generation < self.last_generation.fetch_max(status.generation, Ordering::Relaxed) {
             return Ok(());

@@ -1,6 +1,7 @@
 //! Finds out what runs on each Ray node, and what its workers own. The planner needs this to close and remove nodes.
 //! The raylets are scanned in the background, so that observations and launches do not wait.
 
+use crate::closer::records::Records;
 use crate::config::Config;
 use crate::connection::GcsClient;
 use crate::proto::gcs::{CoreWorkerStats, ResourceAllocations};
@@ -23,12 +24,12 @@ const OBJECT_STORE: &str = "object_store_memory";
 /// The latest sample of each node, shared with the background task.
 type Samples = Arc<Mutex<BTreeMap<NodeId, NodeSample>>>;
 
-/// Repeatedly queries all raylets for their running tasks.
+/// Repeatedly queries raylets for their running tasks and their owners.
 #[derive(Debug, Default)]
 pub(crate) struct TaskScanner {
     samples: Samples,
     /// The background task of the current or last scan.
-    scan: Option<JoinHandle<()>>,
+    scan: Mutex<Option<JoinHandle<()>>>,
 }
 
 /// The result of querying one raylet.
@@ -41,30 +42,70 @@ struct NodeSample {
     /// that this worker has finished.
     task_starts: BTreeMap<(Vec<u8>, i64), Instant>,
     tasks: RunningTasks,
+    /// The CPUs that the node had left, if it was closed.
+    closed_size: Option<Quantity>,
+    /// How many tasks with CPUs have started since the closed node got that size.
+    refills: u32,
     /// A description of work that is not expected to end.
     lasting_work: Option<&'static str>,
     /// A description of what the node's workers own.
     owners: Option<&'static str>,
 }
 
+/// A raylet to query.
+struct Target {
+    node: NodeId,
+    address: String,
+    /// The CPUs that the node has left, if it is closed.
+    closed_size: Option<Quantity>,
+}
+
 impl TaskScanner {
-    /// Starts the next scan if the previous one has finished.
+    /// Starts the next scan if the previous one has finished. Unless Ostler `consolidates` nodes, the scan covers only
+    /// those whose removal may be waiting: the closed ones, and those that had owners when they were last queried.
     pub(crate) fn continue_scanning(
-        &mut self,
+        &self,
         config: &Config,
         gcs_client: &GcsClient,
-        raylets: &Arc<Raylets>,
+        raylets: &Raylets,
+        records: &Records,
+        consolidates: bool,
     ) {
-        if self.scan.as_ref().is_none_or(JoinHandle::is_finished) {
-            let scan =
-                scan_raylets(config.clone(), gcs_client.clone(), raylets.clone(), self.samples.clone());
-            self.scan = Some(tokio::spawn(scan));
+        let mut scan = self.scan.lock();
+        if scan.as_ref().is_some_and(|scan| !scan.is_finished()) {
+            return;
+        }
+
+        let samples = self.samples.lock();
+        let mut targets = Vec::new();
+        for (node, raylet) in raylets {
+            let closed_size = records.get(node).and_then(|record| record.left);
+            let has_owners = samples.get(node).is_some_and(|sample| sample.owners.is_some());
+            if consolidates || closed_size.is_some() || has_owners {
+                targets.push(Target { node: node.clone(), address: raylet.address.clone(), closed_size });
+            }
+        }
+        if !targets.is_empty() || !samples.is_empty() {
+            let samples = self.samples.clone();
+            *scan = Some(tokio::spawn(scan_raylets(config.clone(), gcs_client.clone(), targets, samples)));
         }
     }
 
-    /// Whether the node's raylet has answered in one of the last scans.
-    pub(crate) fn has_sample(&self, node: &NodeId) -> bool {
-        self.samples.lock().contains_key(node)
+    /// Queries a node's raylet just before its drain, and describes what would be lost with its workers, if anything.
+    pub(crate) async fn check_owners(
+        &self,
+        config: &Config,
+        gcs_client: &GcsClient,
+        node: &NodeId,
+        address: String,
+    ) -> Option<&'static str> {
+        let target = Target { node: node.clone(), address, closed_size: None };
+        let has_answered =
+            sample_node(config.clone(), gcs_client.clone(), target, self.samples.clone()).await;
+
+        // A raylet without any sample cannot be reached at all, and must not keep its machine forever.
+        let owners = self.samples.lock().get(node)?.owners;
+        if has_answered { owners } else { Some(raylets::NO_RESPONSE_REASON) }
     }
 
     /// Adds what the raylets have reported to the nodes that can be closed. Users see in a node's `activity` what keeps
@@ -72,13 +113,13 @@ impl TaskScanner {
     pub(crate) fn annotate_nodes(&self, nodes: &mut [Node], consolidates: bool) {
         let samples = self.samples.lock();
         for node in nodes.iter_mut().filter(|node| node.status.is_up() && !node.head) {
-            let obstacle = match samples.get(&node.id) {
-                _ if node.closing.is_none() => Some("it has no CPUs, or somebody else has resized it"),
-                Some(sample) => {
-                    sample.annotate(node);
-                    sample.lasting_work
-                }
-                None => Some(raylets::NO_RESPONSE_REASON),
+            let obstacle = if node.closing.is_none() {
+                Some("it has no CPUs, or somebody else has resized it")
+            } else if let Some(sample) = samples.get(&node.id) {
+                sample.annotate(node);
+                sample.lasting_work
+            } else {
+                Some(raylets::NO_RESPONSE_REASON)
             };
             if consolidates && let Some(obstacle) = obstacle {
                 node.activity.push(format!("It is not consolidated, because {obstacle}."));
@@ -87,12 +128,11 @@ impl TaskScanner {
     }
 }
 
-/// Samples every worker node once, and removes expired samples.
-async fn scan_raylets(config: Config, gcs_client: GcsClient, raylets: Arc<Raylets>, samples: Samples) {
+/// Samples each target once, and removes expired samples.
+async fn scan_raylets(config: Config, gcs_client: GcsClient, targets: Vec<Target>, samples: Samples) {
     let mut calls = JoinSet::new();
-    for (node, raylet) in raylets.iter() {
-        let address = raylet.address.clone();
-        calls.spawn(sample_node(config.clone(), gcs_client.clone(), node.clone(), address, samples.clone()));
+    for target in targets {
+        calls.spawn(sample_node(config.clone(), gcs_client.clone(), target, samples.clone()));
         sleep(DELAY_BETWEEN_RAYLETS).await;
     }
     calls.join_all().await;
@@ -109,19 +149,29 @@ fn expire_samples(samples: &mut BTreeMap<NodeId, NodeSample>) {
     samples.retain(|_, sample| sample.age_in_scans <= SAMPLE_LIFETIME_SCANS);
 }
 
-/// Queries one raylet and stores the sample. If the query fails, the previous sample stays.
-async fn sample_node(config: Config, gcs_client: GcsClient, node: NodeId, address: String, samples: Samples) {
-    let Some(workers) = raylets::fetch_worker_stats(&config, &gcs_client, address).await else { return };
+/// Queries one raylet and stores the sample. Returns whether it has answered; if not, the previous sample stays.
+async fn sample_node(config: Config, gcs_client: GcsClient, target: Target, samples: Samples) -> bool {
+    let Target { node, address, closed_size } = target;
+    let Some(workers) = raylets::fetch_worker_stats(&config, &gcs_client, address).await else {
+        return false;
+    };
 
     let mut samples = samples.lock();
-    let sample = NodeSample::new(&workers, samples.get(&node), Instant::now());
+    let sample = NodeSample::new(&workers, closed_size, samples.get(&node), Instant::now());
     samples.insert(node, sample);
+    true
 }
 
 impl NodeSample {
-    fn new(workers: &[CoreWorkerStats], previous: Option<&Self>, now: Instant) -> Self {
+    fn new(
+        workers: &[CoreWorkerStats],
+        closed_size: Option<Quantity>,
+        previous: Option<&Self>,
+        now: Instant,
+    ) -> Self {
         let mut task_starts = BTreeMap::new();
         let mut tasks = RunningTasks::default();
+        let mut new_tasks = 0;
         for worker in workers.iter().filter(|worker| worker.num_running_tasks > 0) {
             // The reply has no start times. A new task is assumed to have started right after the previous sample.
             let task = (worker.worker_id.clone(), worker.num_executed_tasks);
@@ -130,15 +180,28 @@ impl NodeSample {
                 None => now,
             };
 
-            tasks.add(Millis::secs((now - started_at).as_secs()), &used_resources(worker));
+            let used = used_resources(worker);
+            let is_new = previous.is_some_and(|previous| !previous.task_starts.contains_key(&task));
+            if is_new && !used.get("CPU").is_zero() {
+                new_tasks += 1;
+            }
+            tasks.add(Millis::secs((now - started_at).as_secs()), &used);
             task_starts.insert(task, started_at);
         }
 
+        let refills = match previous {
+            Some(previous) if closed_size.is_some() && closed_size == previous.closed_size => {
+                previous.refills.saturating_add(new_tasks)
+            }
+            _ => 0,
+        };
         Self {
             taken_at: now,
             age_in_scans: 0,
             task_starts,
             tasks,
+            closed_size,
+            refills,
             lasting_work: raylets::describe_lasting_work(workers),
             owners: raylets::describe_owners(workers),
         }
@@ -161,8 +224,10 @@ impl NodeSample {
         for bundle in node.bundles.values().flatten() {
             largest_work.raise_to(&bundle.shape.resources);
         }
+        let refills = if node.is_closed() { self.refills } else { 0 };
         if let Some(closing) = &mut node.closing {
             closing.holds_results = holds_results;
+            closing.refills = refills;
             closing.largest_work = self.lasting_work.is_none().then_some(largest_work);
         }
     }

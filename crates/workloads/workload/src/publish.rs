@@ -40,6 +40,8 @@ pub struct StatusUpdate {
     pub former_head: Option<String>,
     /// Whether Ray nodes are consolidated, so that observations must report what runs on each node.
     pub consolidates_tasks: bool,
+    /// Whether Ostler must decide exactly as Ray's autoscaler does, which removes idle nodes regardless of owners.
+    pub is_ray_exact: bool,
     /// The Ray nodes that should be closed to new work. All others are reopened.
     pub closed_nodes: Vec<NodeId>,
     /// The whole status as human-readable text. It is empty if there is nothing to report.

@@ -92,6 +92,29 @@ fn a_lower_maximum_loses_no_result_with_the_defaults() {
     world.ostler.wait_for_entry("removed_max_per_pool");
 }
 
+/// A queue that never ends keeps both nodes full. The head has no CPUs, so Ray queues the tasks on one of the nodes.
+const ENDLESS_QUEUE: &str = "
+def work():
+    short()
+    return bytes(LARGE)
+peak(2, 6)
+print('at work', flush=True)
+assert {len(result) for result in stream(work, 3, 20, lambda _: len(workers()) > 1)} == {LARGE}";
+
+#[test]
+fn a_lower_maximum_holds_under_a_queue_and_loses_no_result() {
+    let _alone = alone();
+    let cluster = Cluster::start(Options::of(NEWEST));
+    let world = World::start(&cluster, &cluster_file(&cluster, 2, false));
+    let mut driver = cluster.start_driver(&script(&Gate::new(&cluster, "work"), ENDLESS_QUEUE));
+    driver.wait_until_said("at work");
+
+    std::thread::sleep(Duration::from_secs(5));
+    world.ostler.configure(&cluster_file(&cluster, 1, false));
+    world.finish(driver);
+    world.ostler.wait_for_entry("removed_max_per_pool");
+}
+
 /// A worker on the first node has started a task on the head. The other node has an actor without resources.
 const OWNER_AND_ACTOR: &str = "
 @ray.remote(num_cpus=0)
@@ -124,6 +147,35 @@ fn owners_and_actors_keep_their_nodes() {
     }
     std::thread::sleep(Duration::from_secs(25));
     assert_eq!(world.machines().len(), 2);
+
+    gate.open();
+    world.finish(driver);
+}
+
+/// The only worker has started a task on the head, and is idle from then on.
+const IDLE_OWNER: &str = "
+@ray.remote(num_cpus=0, max_retries=0, resources={'node:__internal_head__': 0.01})
+def upload():
+    gate()
+    open(END + '-uploaded', 'w').close()
+@ray.remote(max_retries=0)
+def parent(): upload.remote()
+ray.get(parent.remote())
+while workers(): time.sleep(0.2)
+assert os.path.exists(END + '-uploaded')";
+
+#[test]
+fn an_idle_node_stays_for_its_owner_with_the_defaults() {
+    let _alone = alone();
+    let cluster = Cluster::start(Options::of(NEWEST));
+    let world = World::start(&cluster, &cluster_file(&cluster, 1, false));
+    let gate = Gate::new(&cluster, "work");
+    let driver = cluster.start_driver(&script(&gate, IDLE_OWNER));
+
+    let reason = "It is not removed, because one of its workers";
+    world.wait_for(reason, |picture| picture.0.to_string().contains(reason).then_some(()));
+    std::thread::sleep(Duration::from_secs(10));
+    assert!(world.ostler.count("drain_rejected") <= 2, "the drain is not requested again and again");
 
     gate.open();
     world.finish(driver);

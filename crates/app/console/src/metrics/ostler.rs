@@ -265,6 +265,7 @@ fn add_overdue_nodes(data: &ScrapeData, samples: &mut Samples) {
         for warning in workload.report.iter().flat_map(|report| &report.warnings) {
             if let Reason::Overdue { cause, .. }
             | Reason::OverdueStateful { cause }
+            | Reason::OverdueWithQueue { cause }
             | Reason::OverdueWithoutRoom { cause } = warning.reason
             {
                 *counts.entry(cause.code()).or_default() += 1;

@@ -491,6 +491,7 @@ impl MainLoop {
         let mut update =
             build_status_update(state, &plan.report, &snapshot.offerings, records.values().copied(), events);
         update.consolidates_tasks = snapshot.policy.consolidates_tasks();
+        update.is_ray_exact = snapshot.policy.is_ray_exact();
 
         // Ray is also told the most that the cluster can have of each resource, unless scaling is on hold.
         if let Some(config) = workload_config

@@ -28,8 +28,6 @@ pub struct RayMemory {
     pub underused: BTreeMap<NodeId, Underused>,
     /// Since when each pending placement group has waited for a node to join, because only closed nodes could hold it.
     pub parked_groups: Timers<GangId>,
-    /// Since when tasks have been pending that a closed node above a maximum could run.
-    pub queued_above_maximum: Timers<NodeId>,
     /// The recent growth of demand, for `headroom: auto`.
     pub growth: GrowthHistory<Shape>,
     /// Set while the whole cluster is idle. Always `None` unless the setting `idle_stop` is configured.

@@ -168,11 +168,11 @@ impl RayMemory {
     fn visit_timestamps(&mut self, visit: &mut impl FnMut(TimeBase, &mut Timestamp)) {
         let Self {
             last_needed_at, unneeded_since, unscheduled_tasks, fragmented_since, underused, growth, idle,
-            parked_groups, queued_above_maximum, measured: _, needed: _, task_retries: _,
+            parked_groups, measured: _, needed: _, task_retries: _,
         } = self;
 
         let observed = fragmented_since.values_mut().chain(unneeded_since.values_mut())
-            .chain(parked_groups.values_mut()).chain(queued_above_maximum.values_mut())
+            .chain(parked_groups.values_mut())
             .chain(underused.values_mut().map(|period| &mut period.since))
             .chain(unscheduled_tasks.values_mut().map(|tasks| &mut tasks.since));
         for time in observed {

@@ -8,17 +8,13 @@
 //! An *offering* is one node type or other kind of machine, and a `Serial` is the key of Ostler's record of a machine.
 
 use super::displaced::selectable_labels;
-use super::feasibility::NodeShapes;
 use crate::draft::{Draft, Serial};
 use crate::fleet::is_booting;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, State, StateName};
-use ostler_model::{
-    DemandRequest, DrainMotive, Millis, Node, NodeStatus, Offering, RemovalCause, Selector, WorkloadState,
-};
+use ostler_model::{DrainMotive, Millis, Node, NodeStatus, Offering, RemovalCause, Selector};
 
 /// How long a leaving node must be idle before it is drained. A raylet notes a stored result only in its next periodic
 /// report, so this spans two of Ray's polls.
@@ -29,13 +25,6 @@ pub(crate) fn closes_before_removal(draft: &Draft<'_>, record: &Instance, cause:
     let policy = &draft.snapshot.policy;
     let Some(node) = draft.node_of(record) else { return false };
     if node.closing.is_none() || policy.is_ray_exact() || policy.is_shadow() {
-        return false;
-    }
-
-    // Ray queues tasks on full nodes, and starts them there before the freed CPUs can be taken away. A queue that does
-    // not end would therefore keep the cluster above its maximum.
-    let queued_for = draft.memory.ray.queued_above_maximum.elapsed(&node.id, draft.snapshot.now);
-    if queued_for.is_some_and(|queued_for| queued_for >= policy.drain_grace) {
         return false;
     }
 
@@ -61,14 +50,13 @@ pub(super) fn can_substitute(draft: &Draft<'_>, other: &Offering, offering: &Off
 }
 
 /// Lists the closed nodes in the report, each with its reason. This must run after all removals and launches.
-pub(crate) fn close_nodes(draft: &mut Draft<'_>, state: &WorkloadState) {
+pub(crate) fn close_nodes(draft: &mut Draft<'_>) {
     if draft.snapshot.policy.ray().is_none() {
         return;
     }
     if draft.report.hold.is_some() {
         draft.memory.ray.underused.clear();
     }
-    update_queue_timers(draft, state);
 
     let mut causes: BTreeMap<Serial, RemovalCause> = BTreeMap::new();
     for (&serial, record) in &draft.instances {
@@ -91,11 +79,17 @@ pub(crate) fn close_nodes(draft: &mut Draft<'_>, state: &WorkloadState) {
         if draft.instances[&serial].state().name() != StateName::Running {
             continue;
         }
-        if is_above_maximum(cause) || !must_stay_open(draft, serial, &causes) {
-            causes.insert(serial, cause);
-        } else {
-            let instance = draft.instances[&serial].id().clone();
-            draft.warn(Subject::Instance(instance), Reason::OverdueWithoutRoom { cause });
+        let record = &draft.instances[&serial];
+        let subject = Subject::Instance(record.id().clone());
+        let is_above_maximum = matches!(cause, RemovalCause::MaxPerPool | RemovalCause::MaxTotal);
+        if !is_above_maximum && must_stay_open(draft, serial, &causes) {
+            draft.warn(subject, Reason::OverdueWithoutRoom { cause });
+            continue;
+        }
+
+        causes.insert(serial, cause);
+        if draft.node_of(record).is_some_and(Node::holds_queue) {
+            draft.warn(subject, Reason::OverdueWithQueue { cause });
         }
     }
 
@@ -106,23 +100,6 @@ pub(crate) fn close_nodes(draft: &mut Draft<'_>, state: &WorkloadState) {
         draft.note(subject, Severity::Info, Reason::RayNodeClosed { cause });
         draft.explain(serial, Reason::RayNodeClosed { cause });
     }
-}
-
-const fn is_above_maximum(cause: RemovalCause) -> bool {
-    matches!(cause, RemovalCause::MaxPerPool | RemovalCause::MaxTotal)
-}
-
-/// Stores since when tasks have been pending that a node above a maximum could run.
-fn update_queue_timers(draft: &mut Draft<'_>, state: &WorkloadState) {
-    let mut with_queue = Vec::new();
-    for (serial, _) in draft.leaving.iter().filter(|&(_, &cause)| is_above_maximum(cause)) {
-        let Some(node) = draft.node_of(&draft.instances[serial]) else { continue };
-        let shapes = NodeShapes::from_running_nodes([node]);
-        if DemandRequest::all(&state.demand.tasks, &[], &[]).any(|request| shapes.can_run(request)) {
-            with_queue.push(node.id.clone());
-        }
-    }
-    draft.memory.ray.queued_above_maximum.observe(with_queue, draft.snapshot.now);
 }
 
 /// Whether closing a leaving node could block the cluster. The node counts toward the limits until it is gone, and it

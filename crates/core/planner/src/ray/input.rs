@@ -559,5 +559,6 @@ fn describe_node(node: &Node) -> RunningNode {
         busy: node.status == NodeStatus::Running || node.holds_results(),
         stateful: node.is_stateful,
         closed: node.is_closed(),
+        holds_queue: node.holds_queue(),
     }
 }

@@ -245,6 +245,9 @@ impl Reason {
                     vocabulary.removal_cause(*cause)
                 )
             }
+            Self::OverdueWithQueue { cause } => {
+                format!("overdue: {}, but queued tasks keep starting on it", vocabulary.removal_cause(*cause))
+            }
             Self::RayNodeClosed { cause } => {
                 format!("closed to new work: {}", vocabulary.removal_cause(*cause))
             }

@@ -271,6 +271,8 @@ pub enum Reason {
     OverdueStateful { cause: RemovalCause },
     /// A Ray node is due for replacement, but stays open because the limits leave no room for another node.
     OverdueWithoutRoom { cause: RemovalCause },
+    /// A Ray node is due for removal and is closed, but Ray keeps starting queued tasks on it.
+    OverdueWithQueue { cause: RemovalCause },
     /// A node has fewer of a device, such as GPUs, than it had before.
     DeviceLost { device: String, has: String, had: String },
     /// A node has one of the conditions that count as broken.

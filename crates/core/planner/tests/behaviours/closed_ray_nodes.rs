@@ -14,6 +14,7 @@ fn support_closing(snapshot: &mut Snapshot, closed: &[&str], holding: &[&str]) {
         node.closing = Some(Closing {
             state: if closed.contains(&node.id.as_str()) { ClosingState::Closed } else { ClosingState::Open },
             holds_results: holding.contains(&node.id.as_str()),
+            refills: 0,
             largest_work: Some(Resources::default()),
         });
     }
@@ -135,6 +136,27 @@ fn a_node_above_the_maximum_is_drained_only_when_nothing_would_be_lost() {
         let plan = changed(&text, |snapshot| support_closing(snapshot, &["n-i1"], holding));
         let expected = if is_drained { vec![(RemovalCause::MaxPerPool, false)] } else { vec![] };
         assert_eq!((closed(&plan), drains(&plan)), (vec!["n-i1"], expected), "{node} {holding:?}");
+    }
+}
+
+#[test]
+fn another_node_is_closed_in_place_of_one_that_holds_the_queue() {
+    for (max, refills, expected, is_overdue) in
+        [(1, 3, &["n-i1"][..], false), (1, 10, &["n-i2"], false), (0, 10, &["n-i1", "n-i2"], true)]
+    {
+        let text = format!(
+            "pool a CPU=4 max={max}\ninst i1 a running free:CPU=0\ninst i2 a running free:CPU=0\ntask 50 CPU=1"
+        );
+        let plan = changed(&text, |snapshot| {
+            support_closing(snapshot, &["n-i1"], &[]);
+            let state = snapshot.state.as_mut().and_then(|look| look.result.as_mut().ok()).expect("a state");
+            for node in Arc::make_mut(&mut state.nodes).iter_mut().filter(|node| node.is_closed()) {
+                node.closing.as_mut().expect("a closed node").refills = refills;
+            }
+        });
+        let has_warning =
+            plan.report.warnings.iter().any(|warning| warning.reason.code() == "overdue_with_queue");
+        assert_eq!((&closed(&plan)[..], drains(&plan), has_warning), (expected, vec![], is_overdue));
     }
 }
 

@@ -33,6 +33,8 @@ struct RemovalRank {
     price_if_idle: Reverse<u64>,
     /// The machine that has been idle the longest is removed first.
     idle_millis: Reverse<u64>,
+    /// A node on which Ray queues tasks would not become idle, so another one is closed in its place.
+    holds_queue: bool,
     /// A closed node is removed before an open one, so that a changing load does not change the choice.
     is_open: bool,
     mean_utilization: i128,
@@ -51,6 +53,7 @@ impl RemovalRank {
             stage: machine.stage,
             price_if_idle: Reverse(price_if_idle),
             idle_millis: Reverse(machine.node.as_ref().map_or(0, |node| node.idle.0)),
+            holds_queue: machine.node.as_ref().is_some_and(|node| node.holds_queue),
             is_open: !machine.node.as_ref().is_some_and(|node| node.closed),
             mean_utilization: mean_utilization(ctx, index),
         }

@@ -63,6 +63,7 @@ fn running(id: &str, offering: &str, has: &str, idle_s: u64) -> Machine {
         busy: idle_s == 0,
         stateful: false,
         closed: false,
+        holds_queue: false,
     };
     Machine { node: Some(up), ..starting(id, offering, Stage::Running) }
 }

@@ -154,6 +154,8 @@ pub struct RunningNode {
     pub stateful: bool,
     /// Whether Ostler has closed the node to new work. `total` and `available` are what it has once it is reopened.
     pub closed: bool,
+    /// Whether Ray queues tasks on the closed node, which therefore stays full.
+    pub holds_queue: bool,
 }
 
 impl Machine {

@@ -89,6 +89,7 @@ fn random(seed: u64) -> ScalingInput {
             busy: true,
             stateful: false,
             closed: false,
+            holds_queue: false,
         });
         problem.machines.push(Machine {
             instance: format!("i-{n}").into(),

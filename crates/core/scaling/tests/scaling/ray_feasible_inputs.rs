@@ -44,6 +44,7 @@ fn idle_machine(n: usize, offering: &Offering) -> Machine {
         busy: false,
         stateful: false,
         closed: false,
+        holds_queue: false,
     };
     let (instance, offering) = (format!("i-{n}").into(), offering.id.clone());
     Machine {

@@ -1,9 +1,10 @@
 //! Closed nodes of the simulated Ray cluster. Ostler closes a node by resizing it to the CPUs that it has in use, and
 //! repeats that for the CPUs that finished work frees.
 
-use super::{SimRay, WorkKind, WorkState};
-use ostler_model::{Millis, Timestamp};
+use super::{SimRay, WorkKind, WorkState, hybrid};
+use ostler_model::{Millis, NodeId, Timestamp};
 use ostler_planner::{HoldReason, Report};
+use std::collections::BTreeSet;
 
 /// How long after its next poll was due Ostler stops closing nodes, because it has crashed or cannot reach the head.
 const CLOSING_OUTLASTS_POLL: Millis = Millis::secs(5);
@@ -23,22 +24,31 @@ impl SimRay {
         }
     }
 
-    /// Takes the freed CPUs away from the closed nodes, unless Ostler has stopped observing the cluster.
-    pub(super) fn repeat_closing(&mut self, now: Timestamp) {
+    /// Takes the freed CPUs away from the closed nodes, unless Ostler has stopped observing the cluster. The nodes in
+    /// `too_late` give theirs to queued tasks first.
+    pub(super) fn repeat_closing(&mut self, now: Timestamp, too_late: &[NodeId]) {
         if now > self.last_observed_at + self.speed.poll + CLOSING_OUTLASTS_POLL {
             return;
         }
-        for node in self.nodes.values_mut().filter(|node| node.is_closed) {
+        for node in self.nodes.values_mut().filter(|node| node.is_closed && !too_late.contains(&node.id)) {
             node.close();
         }
     }
 
-    /// Whether tasks have been waiting since an earlier step. Ray queues those on full nodes, closed ones too, and
-    /// starts them there as soon as CPUs are freed.
-    pub(super) fn has_queued_tasks(&self) -> bool {
-        self.work[self.first_pending..].iter().any(|work| {
-            matches!((&work.kind, &work.state), (WorkKind::Task(_), WorkState::Waiting))
+    /// The nodes on which tasks have been waiting since an earlier step, as far as that matters for closed nodes.
+    pub(super) fn nodes_with_queue(&self, now: Timestamp) -> Vec<NodeId> {
+        if !self.nodes.values().any(|node| node.is_closed) {
+            return Vec::new();
+        }
+
+        let mut shapes = BTreeSet::new();
+        for work in &self.work[self.first_pending..] {
+            if let (WorkKind::Task(shape), WorkState::Waiting) = (&work.kind, &work.state)
                 && work.submitted_at < self.last_step_at
-        })
+            {
+                shapes.insert(shape);
+            }
+        }
+        shapes.into_iter().flat_map(|shape| hybrid::queueing_nodes(&self.nodes, shape, now)).collect()
     }
 }

@@ -42,11 +42,9 @@ struct Rank {
 
 impl Ranking {
     pub(super) fn new(nodes: &Nodes, shape: &Shape, now: Timestamp) -> Self {
-        let live_nodes = nodes.values().filter(|node| node.is_up(now));
-        let top_k = (live_nodes.clone().count() * TOP_PERCENT / 100).max(1);
-
-        let mut ranking = Self { shape: shape.clone(), ranks: BTreeSet::new(), top_k, now };
-        for node in live_nodes {
+        let mut ranking =
+            Self { shape: shape.clone(), ranks: BTreeSet::new(), top_k: top_k(nodes, now), now };
+        for node in nodes.values().filter(|node| node.is_up(now)) {
             ranking.add(node);
         }
         ranking
@@ -84,7 +82,7 @@ impl Ranking {
             (total - node.free.get(name).as_ten_thousandths()) * 1000 / total.max(1)
         };
         let utilization = used_permille("CPU").max(used_permille("memory"));
-        let id_hash = Random::stream(0, node.id.as_str()).next();
+        let id_hash = id_hash(node);
         let has_just_joined = !node.has_run_work && node.idle_since == self.now;
 
         Rank {
@@ -96,4 +94,28 @@ impl Ranking {
             node: node.id.clone(),
         }
     }
+}
+
+/// The nodes on which a task waits if none has room: the driver's node, which is the head, if that is large enough, and
+/// otherwise the first few of the workers that are.
+pub(super) fn queueing_nodes(nodes: &Nodes, shape: &Shape, now: Timestamp) -> Vec<NodeId> {
+    let is_feasible = |node: &&SimRayNode| {
+        node.is_up(now) && node.is_large_enough(shape) && node.current_cpus() >= shape.resources.get("CPU")
+    };
+    let mut feasible: Vec<&SimRayNode> = nodes.values().filter(is_feasible).collect();
+    if let Some(head) = feasible.iter().find(|node| node.is_head()) {
+        return vec![head.id.clone()];
+    }
+
+    feasible.sort_by_cached_key(|node| id_hash(node));
+    feasible.iter().take(top_k(nodes, now)).map(|node| node.id.clone()).collect()
+}
+
+/// Among how many of the best nodes Ray picks at random.
+fn top_k(nodes: &Nodes, now: Timestamp) -> usize {
+    (nodes.values().filter(|node| node.is_up(now)).count() * TOP_PERCENT / 100).max(1)
+}
+
+fn id_hash(node: &SimRayNode) -> u64 {
+    Random::stream(0, node.id.as_str()).next()
 }

@@ -163,6 +163,7 @@ impl SimRay {
             is_hung: false,
             is_closed: false,
             reopened_at: None,
+            refills: 0,
             withheld_cpus: Quantity::ZERO,
             free: total.clone(),
             total,

@@ -201,12 +201,10 @@ impl Cluster for SimRay {
             let remaining = self.work[self.first_pending..].iter();
             self.first_pending +=
                 remaining.take_while(|work| !matches!(work.state, WorkState::Waiting)).count();
-            if !self.has_queued_tasks() {
-                self.repeat_closing(now);
-            }
+            self.repeat_closing(now, &self.nodes_with_queue(now));
             let work = &mut self.work[self.first_pending..];
             scheduler::schedule(work, &mut self.nodes, &mut self.random, self.last_step_at, now);
-            self.repeat_closing(now);
+            self.repeat_closing(now, &[]);
         }
         self.last_step_at = now;
 

@@ -36,6 +36,8 @@ pub struct SimRayNode {
     pub(super) is_closed: bool,
     /// When the node was last reopened.
     pub(super) reopened_at: Option<Timestamp>,
+    /// How many tasks have started on the closed node since it last became smaller.
+    pub(super) refills: u32,
     /// The CPUs that closing has taken away. They are part of `total`, but not of `free`.
     pub(super) withheld_cpus: Quantity,
     /// The utilization of the most used resource, in thousandths.
@@ -111,8 +113,11 @@ impl SimRayNode {
     /// Takes the free CPUs away.
     pub(super) fn close(&mut self) {
         self.is_closed = true;
-        if let Some(free) = self.free.0.remove("CPU") {
+        if let Some(free) = self.free.0.remove("CPU")
+            && !free.is_zero()
+        {
             self.withheld_cpus += free;
+            self.refills = 0;
         }
     }
 
@@ -121,6 +126,7 @@ impl SimRayNode {
         if self.is_closed {
             self.is_closed = false;
             self.reopened_at = Some(now);
+            self.refills = 0;
         }
         if !self.withheld_cpus.is_zero() {
             self.free = self.free_if_open();
@@ -150,6 +156,9 @@ impl SimRayNode {
 
     /// Allocates the resources for one task or bundle. The caller must have checked [`Self::fits`].
     pub(super) fn allocate(&mut self, shape: &Shape) {
+        if self.is_closed && !shape.resources.get("CPU").is_zero() {
+            self.refills += 1;
+        }
         for (name, amount) in shape.resources.iter() {
             if name.starts_with(IMPLICIT_RESOURCE_PREFIX) {
                 self.total.0.insert(name.clone(), Quantity::ONE);
@@ -228,6 +237,7 @@ impl SimRayNode {
         } else {
             ClosingState::Open
         };
+        let closing = Closing { state, holds_results: false, refills: self.refills, largest_work: None };
         Some(Node {
             id: self.id.clone(),
             cloud: self.machine.clone(),
@@ -244,7 +254,7 @@ impl SimRayNode {
             is_stateful: false,
             bundles: Default::default(),
             only_tasks: None,
-            closing: can_be_closed.then_some(Closing { state, holds_results: false, largest_work: None }),
+            closing: can_be_closed.then_some(closing),
         })
     }
 }

@@ -194,6 +194,6 @@ pub(crate) fn annotate_nodes(records: &Records, raylets: &Raylets, nodes: &mut [
         } else {
             continue;
         };
-        node.closing = Some(Closing { state, holds_results: false, largest_work: None });
+        node.closing = Some(Closing { state, holds_results: false, refills: 0, largest_work: None });
     }
 }

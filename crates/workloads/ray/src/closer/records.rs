@@ -21,7 +21,7 @@ pub(crate) struct Record {
     /// The node's full number of CPUs.
     pub(super) cpus: Quantity,
     /// The CPUs that the node had after Ostler's last resize. `None` once the node has been reopened.
-    pub(super) left: Option<Quantity>,
+    pub(crate) left: Option<Quantity>,
 }
 
 impl Record {

@@ -82,8 +82,6 @@ pub(super) struct StoredMemory {
     underused: BTreeMap<NodeId, Underused>,
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     parked_groups: Timers<GangId>,
-    #[serde(default, skip_serializing_if = "Timers::is_empty")]
-    queued_above_maximum: Timers<NodeId>,
     #[serde(default, skip_serializing_if = "GrowthHistory::is_empty")]
     growth: GrowthHistory<Shape>,
     missing_since: Timers<InstanceId>,
@@ -143,7 +141,6 @@ impl From<Memory> for StoredMemory {
             fragmented_since: memory.ray.fragmented_since,
             underused: memory.ray.underused,
             parked_groups: memory.ray.parked_groups,
-            queued_above_maximum: memory.ray.queued_above_maximum,
             growth: memory.ray.growth,
             missing_since: memory.missing_since,
             spending: memory.spending,
@@ -190,7 +187,6 @@ impl From<StoredMemory> for Memory {
                 fragmented_since: stored.fragmented_since,
                 underused: stored.underused,
                 parked_groups: stored.parked_groups,
-                queued_above_maximum: stored.queued_above_maximum,
                 growth: stored.growth,
                 idle: stored.idle,
             },
