@@ -271,20 +271,24 @@ async fn wait_for_outcomes(cluster: &Cluster, world: &World, runs: &mut [Run<'_>
             return;
         }
         if began.elapsed() > PATIENCE {
-            panic!("{}\n\n{}", world.report().await, describe_failures(cluster, &unmet));
+            panic!("{}\n\n{}", describe_failures(cluster, &unmet), world.report().await);
         }
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
 }
 
-/// For each run's name and problem, a line with both, and the last lines of Karpenter's log about that run.
+/// A line with each run's name and problem, followed by the last lines of Karpenter's log about each of those runs.
+/// The summary of a test run shows only the first lines of a failure.
 fn describe_failures(cluster: &Cluster, unmet: &[(String, String)]) -> String {
     let log = cluster.karpenter().log();
     let mut text = String::new();
     for (name, problem) in unmet {
+        text += &format!("{name}: {problem}\n");
+    }
+    for (name, _) in unmet {
         let own_lines =
             log.lines().filter(|line| line.contains(&format!("\"NodeClaim\":{{\"name\":\"{name}-")));
-        text += &format!("{name}: {problem}\n{}\n", last_lines(own_lines, 20));
+        text += &format!("\nKarpenter about {name}:\n{}\n", last_lines(own_lines, 20));
     }
     text
 }
