@@ -220,7 +220,9 @@ impl ConvertedPools {
 
         let mut ignored_reasons = BTreeSet::new();
         for (claim, machine) in claims.into_iter().zip(machines) {
-            if let Some(why) = drifts.why_outdated(claim).or_else(|| origin::why_outdated(origin, claim)) {
+            if let Some(why) = drifts.why_outdated(claim).or_else(|| origin::why_outdated(origin, claim))
+                && !origin::would_drift_again(origin, claim)
+            {
                 machine.outdated = Some(why);
             } else if let Some(drift) = drift(claim) {
                 ignored_reasons.insert(drift.reason);

@@ -36,21 +36,19 @@ const LAUNCHED_WITHIN: Millis = Millis::secs(30);
 pub(crate) fn why_outdated(origin: &NodePoolOrigin, claim: &DynamicObject) -> Option<String> {
     let reason = drift(claim).filter(|drift| EDIT_DRIFT_REASONS.contains(&&*drift.reason))?.reason;
 
-    // Karpenter can report the drift before Ostler has read the edit. Until then, a replacement would get the claim's
-    // own hash, and drift too.
-    if reason == NODE_POOL_DRIFTED
-        && origin.hash.is_some()
-        && origin.hash.as_ref() == claim.annotations().get(HASH)
-    {
-        return None;
-    }
-
     // Only a followed pool has `changed_at`: the time at which Ostler last saw the NodePool's template change.
     let changed_at = origin.changed_at.as_ref().and_then(|time| time.parse().ok()).map(timestamp);
     let is_older = changed_at
         .zip(created_at(claim))
         .is_some_and(|(changed, created)| created < changed + LAUNCHED_WITHIN);
     (is_older || (origin.followed && is_adopted(claim))).then(|| format!("Karpenter reports {reason}"))
+}
+
+/// Whether the claim has drifted for its hash, and a replacement would get that same hash. This lasts a moment after
+/// each edit of a followed NodePool, because Karpenter can report the drift before Ostler has read the edit.
+pub(crate) fn would_drift_again(origin: &NodePoolOrigin, claim: &DynamicObject) -> bool {
+    drift(claim).is_some_and(|drift| drift.reason == NODE_POOL_DRIFTED)
+        && origin.hash.as_ref().is_some_and(|hash| claim.annotations().get(HASH) == Some(hash))
 }
 
 /// Whether Ostler has the claim from a handover, which makes its name the instance id. The name of a claim that Ostler
@@ -206,15 +204,15 @@ mod tests {
     }
 
     #[test]
-    fn a_drifted_claim_is_renewed_only_once_the_new_hash_is_known() {
+    fn a_replacement_would_drift_too_until_the_new_hash_is_known() {
         let drifted = json!({"type": "Drifted", "status": "True", "reason": "NodePoolDrifted"});
         let metadata = json!({"name": "adopted", "annotations": {tags::INSTANCE: "adopted", HASH: "old"}});
         let claim = json!({"metadata": metadata, "status": {"conditions": [drifted]}});
         let claim = serde_json::from_value(claim).unwrap();
 
-        for (hash, is_outdated) in [("old", false), ("new", true)] {
+        for (hash, drifts_again) in [("old", true), ("new", false)] {
             let origin = NodePoolOrigin { hash: Some(hash.into()), ..origin(true) };
-            assert_eq!(why_outdated(&origin, &claim).is_some(), is_outdated, "{hash}");
+            assert_eq!(would_drift_again(&origin, &claim), drifts_again, "{hash}");
         }
     }
 }
