@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Plays generated days of GPU jobs, of web services and of a mix, and prints bill, floor, evictions and waits.
+"""Runs generated days of GPU jobs, of web services and of a mix, and prints bill, floor, evictions and waits.
 
 `make bench-day` runs this, and docs/benchmarks.md describes the method.
 """
@@ -80,7 +80,7 @@ def arguments() -> argparse.Namespace:
     return args
 
 
-def play(day: Day, args: argparse.Namespace, directory: Path) -> Result:
+def run_day(day: Day, args: argparse.Namespace, directory: Path) -> Result:
     settings = Settings(
         args.speed,
         args.policy,
@@ -108,12 +108,12 @@ def play(day: Day, args: argparse.Namespace, directory: Path) -> Result:
     return Result(measured, outcomes, floor, prediction)
 
 
-def play_all(days: list[Day], args: argparse.Namespace, root: Path) -> list[Result]:
+def run_days(days: list[Day], args: argparse.Namespace, root: Path) -> list[Result]:
     """Prints each day's rows, and returns the results. A day that fails is reported, and does not stop the others."""
 
-    def try_to_play(day: Day) -> Result | None:
+    def try_day(day: Day) -> Result | None:
         try:
-            return play(day, args, root / f"{day.kind}-{day.seed}")
+            return run_day(day, args, root / f"{day.kind}-{day.seed}")
         except (Failure, OSError) as error:
             print(f"error: {day.kind} {day.seed}: {error}", file=sys.stderr)
             return None
@@ -122,7 +122,7 @@ def play_all(days: list[Day], args: argparse.Namespace, root: Path) -> list[Resu
     print_head()
     # Unlike an executor, this pool does not wait for its threads after an interrupt.
     with ThreadPool(args.at_once) as threads:
-        for result in filter(None, threads.imap(try_to_play, days)):
+        for result in filter(None, threads.imap(try_day, days)):
             results.append(result)
             for autoscaler, outcome in result.outcomes.items():
                 print_row(result.day, autoscaler, outcome, result.floor)
@@ -168,7 +168,7 @@ def main() -> None:
     root = Path(tempfile.mkdtemp(prefix="ostler-days-"))
     where = f"The scenarios and logs are in {root}."
     try:
-        results = play_all(days, args, root)
+        results = run_days(days, args, root)
     except KeyboardInterrupt:
         sys.exit(f"error: interrupted\n{where}")
     if args.live:

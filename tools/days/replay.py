@@ -167,10 +167,10 @@ class Replay:
                 continue
             if isinstance(event, Exception):
                 raise event
-            see = self.see_node if event["object"]["kind"] == "Node" else self.see_pod
-            see(event["object"], event["type"] == "DELETED")
+            handle = self.on_node_event if event["object"]["kind"] == "Node" else self.on_pod_event
+            handle(event["object"], event["type"] == "DELETED")
 
-    def see_node(self, node: Json, deleted: bool) -> None:
+    def on_node_event(self, node: Json, deleted: bool) -> None:
         name, uid, labels = (node["metadata"][key] for key in ("name", "uid", "labels"))
         if uid not in self.meter.rentals:
             instance_type = labels[INSTANCE_TYPE]
@@ -182,7 +182,7 @@ class Replay:
         if deleted:
             self.meter.rentals[uid].deleted = self.now()
 
-    def see_pod(self, seen: Json, deleted: bool) -> None:
+    def on_pod_event(self, seen: Json, deleted: bool) -> None:
         now = self.now()
         metadata, phase = seen["metadata"], seen["status"].get("phase")
         conditions = {condition["type"]: condition["status"] for condition in seen["status"].get("conditions", [])}
