@@ -161,12 +161,13 @@ pub(crate) fn stop(args: &StopArgs, out: &mut Output) -> Result<Exit, CliError> 
 
     // Ostler reopens its closed Ray nodes as it exits, unless it has crashed. Ray's autoscaler should find them open,
     // but must start even if that fails.
-    let reopened = build_runtime()?.block_on(ostler_daemon::reopen_ray_nodes(&configuration));
+    let reopening = build_runtime()?.block_on(ostler_daemon::reopen_ray_nodes(&configuration));
     restart_saved_monitor(args, &configuration, out)?;
-    let reopened = reopened.map_err(CliError::daemon)?;
-    if reopened > 0 {
-        out.line(&format!("reopened closed Ray nodes: {reopened}"))?;
+    let reopening = reopening.map_err(CliError::daemon)?;
+    if reopening.nodes > 0 {
+        out.line(&format!("reopened closed Ray nodes: {}", reopening.nodes))?;
     }
+    out.lines(reopening.warnings.iter().map(|warning| format!("warning: {warning}")))?;
     Ok(Exit::Success)
 }
 

@@ -243,6 +243,10 @@ impl RayWorkload {
             let warning = "another Ostler has closed nodes. If it no longer runs, reopen them: see docs/reference/ray.md";
             warnings.push(format!("{warning} [ray.closed]"));
         }
+        if self.closer.is_failing() {
+            let warning = "Ray does not answer the calls that close or reopen a node. Ostler keeps trying";
+            warnings.push(format!("{warning} [ray.closed]"));
+        }
 
         let mut stored = self.warnings.lock();
         for warning in warnings.iter().filter(|warning| !stored.contains(warning)) {
@@ -369,11 +373,11 @@ impl Workload for RayWorkload {
         self.former_head.lock().clone_from(&status.former_head);
         self.consolidates.store(status.consolidates_tasks, Ordering::Relaxed);
         self.is_ray_exact.store(status.is_ray_exact, Ordering::Relaxed);
-        self.closer.set_closed(&status.closed_nodes);
         if status.generation < self.last_generation.fetch_max(status.generation, Ordering::Relaxed) {
             return Ok(());
         }
 
+        self.closer.set_closed(&status.closed_nodes);
         self.report_autoscaling_state(status).await?;
         self.report_max_resources(status.max_resources.as_ref()).await;
         self.publish_events(status).await

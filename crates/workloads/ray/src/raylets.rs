@@ -15,6 +15,7 @@ use ostler_model::{Node, NodeId, NodeStatus, Quantity};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -27,7 +28,7 @@ const WORKER_TYPE_DRIVER: i32 = 1;
 pub(crate) const GROUP_RESOURCE_INFIX: &str = "_group_";
 
 /// The reason to keep a node whose raylet could not be queried.
-pub(crate) const NO_RESPONSE_REASON: &str = "its raylet does not say what its workers hold";
+pub(crate) const NO_RESPONSE_REASON: &str = "its raylet or one of its workers does not answer";
 
 /// The major and minor number of the first Ray that can resize a node.
 const FIRST_VERSION_WITH_RESIZE: (u32, u32) = (2, 55);
@@ -112,6 +113,11 @@ pub(crate) async fn fetch_worker_stats(
     let workers = reply.ok()?.into_inner().core_workers_stats;
     // A worker that did not respond has an entry without an id.
     workers.iter().all(|worker| !worker.worker_id.is_empty()).then_some(workers)
+}
+
+/// Whether Ostler can open a connection to the raylet's port. It cannot if a firewall is in between, for example.
+pub(crate) async fn is_reachable(address: &str) -> bool {
+    timeout(CALL_TIMEOUT, TcpStream::connect(address)).await.is_ok_and(|connected| connected.is_ok())
 }
 
 /// Describes work on these workers that is not expected to end, if there is any. An actor in a placement group is not

@@ -19,6 +19,8 @@ const DELAY_BETWEEN_RAYLETS: Duration = Duration::from_millis(20);
 const DELAY_BETWEEN_SCANS: Duration = Duration::from_secs(1);
 /// How many scans a sample stays valid for. A node yields no new sample while one of its workers is exiting.
 const SAMPLE_LIFETIME_SCANS: u32 = 3;
+/// How long a raylet that does not answer the check for owners keeps its node. A stuck worker must not keep it forever.
+const SILENCE_MAX: Duration = Duration::from_secs(300);
 const OBJECT_STORE: &str = "object_store_memory";
 
 /// The latest sample of each node, shared with the background task.
@@ -30,6 +32,8 @@ pub(crate) struct TaskScanner {
     samples: Samples,
     /// The background task of the current or last scan.
     scan: Mutex<Option<JoinHandle<()>>>,
+    /// Since when each raylet has failed every check for owners.
+    silent_since: Mutex<BTreeMap<NodeId, Instant>>,
 }
 
 /// The result of querying one raylet.
@@ -71,6 +75,7 @@ impl TaskScanner {
         records: &Records,
         consolidates: bool,
     ) {
+        self.silent_since.lock().retain(|node, _| raylets.contains_key(node));
         let mut scan = self.scan.lock();
         if scan.as_ref().is_some_and(|scan| !scan.is_finished()) {
             return;
@@ -99,13 +104,21 @@ impl TaskScanner {
         node: &NodeId,
         address: String,
     ) -> Option<&'static str> {
-        let target = Target { node: node.clone(), address, closed_size: None };
-        let has_answered =
-            sample_node(config.clone(), gcs_client.clone(), target, self.samples.clone()).await;
+        let target = Target { node: node.clone(), address: address.clone(), closed_size: None };
+        if sample_node(config.clone(), gcs_client.clone(), target, self.samples.clone()).await {
+            self.silent_since.lock().remove(node);
+            return self.samples.lock().get(node)?.owners;
+        }
 
-        // A raylet without any sample cannot be reached at all, and must not keep its machine forever.
-        let owners = self.samples.lock().get(node)?.owners;
-        if has_answered { owners } else { Some(raylets::NO_RESPONSE_REASON) }
+        // Where Ostler cannot reach the raylets at all, waiting would only delay every removal.
+        let may_answer_later =
+            self.samples.lock().contains_key(node) || raylets::is_reachable(&address).await;
+        let silent_for = self.silent_since.lock().entry(node.clone()).or_insert_with(Instant::now).elapsed();
+        if may_answer_later && silent_for < SILENCE_MAX {
+            return Some(raylets::NO_RESPONSE_REASON);
+        }
+        tracing::warn!(%node, "removing a Ray node without the check for owners, because its raylet does not answer");
+        None
     }
 
     /// Adds what the raylets have reported to the nodes that can be closed. Users see in a node's `activity` what keeps
@@ -121,6 +134,11 @@ impl TaskScanner {
             } else {
                 Some(raylets::NO_RESPONSE_REASON)
             };
+
+            // The silence counts only while the node waits for its removal.
+            if node.status != NodeStatus::Idle {
+                self.silent_since.lock().remove(&node.id);
+            }
             if consolidates && let Some(obstacle) = obstacle {
                 node.activity.push(format!("It is not consolidated, because {obstacle}."));
             }
@@ -215,6 +233,10 @@ impl NodeSample {
             && node.status == NodeStatus::Idle
         {
             node.activity.push(format!("It is not removed, because {owners}."));
+        }
+        if stores_objects && node.is_closed() && node.available.get("CPU") == node.total.get("CPU") {
+            node.activity
+                .push("It is not removed, because a program still refers to a result on it.".to_owned());
         }
         if !node.is_stateful && !holds_results && self.lasting_work.is_none() {
             node.only_tasks = Some(self.tasks.clone());

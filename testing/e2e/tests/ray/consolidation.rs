@@ -181,6 +181,28 @@ fn an_idle_node_stays_for_its_owner_with_the_defaults() {
     world.finish(driver);
 }
 
+/// The owner of a result is suspended while its node's idle timeout of 15 seconds ends.
+const SILENT_OWNER: &str = "
+import signal
+@ray.remote(num_cpus=0, max_retries=0, resources={'node:__internal_head__': 0.01})
+def upload(): return 42
+@ray.remote(max_retries=0)
+def parent(): return os.getpid(), upload.remote()
+owner, result = ray.get(parent.remote())
+time.sleep(8)
+os.kill(owner, signal.SIGSTOP)
+time.sleep(20)
+os.kill(owner, signal.SIGCONT)
+assert len(workers()) == 1 and ray.get(result) == 42";
+
+#[test]
+fn an_owner_that_does_not_answer_keeps_its_node() {
+    let _alone = alone();
+    let cluster = Cluster::start(Options::of(NEWEST));
+    let world = World::start(&cluster, &cluster_file(&cluster, 1, false));
+    world.finish(cluster.start_driver(&script(&Gate::new(&cluster, "work"), SILENT_OWNER)));
+}
+
 /// Each node has a small bundle that runs nothing. Ray calls such a node idle once it has been resized.
 const BUNDLES: &str = "
 peak(2, 6)

@@ -15,7 +15,7 @@ use ostler_model::{Closing, ClosingState, Node, NodeId, NodeStatus};
 use ostler_workload::WorkloadError;
 use parking_lot::Mutex;
 use records::Records;
-use round::Round;
+use round::{Round, RoundOutcome};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +33,8 @@ const LONG_PAUSE: Duration = Duration::from_secs(2);
 const OBSERVATION_LIFETIME: Duration = Duration::from_secs(30);
 /// How many rounds [`Closer::reopen_all`] gives a raylet to answer.
 const REOPEN_ATTEMPTS: u32 = 3;
+/// Users are warned once every round has failed for this long.
+const WARN_AFTER: Duration = Duration::from_secs(30);
 
 /// Keeps the nodes closed that the latest plan names, and reopens all others.
 #[derive(Debug)]
@@ -47,6 +49,8 @@ struct Shared {
     config: Config,
     wanted: Mutex<BTreeSet<NodeId>>,
     cluster: Mutex<Option<ObservedCluster>>,
+    /// Since when no round has reached all of its nodes.
+    failing_since: Mutex<Option<Instant>>,
     /// Notified when `wanted` changes.
     changed: Notify,
     /// See [`Round::reopened_at`]. The lock also keeps rounds from overlapping.
@@ -70,6 +74,7 @@ impl Closer {
             config,
             wanted: Mutex::default(),
             cluster: Mutex::default(),
+            failing_since: Mutex::default(),
             changed: Notify::new(),
             reopened_at: Default::default(),
         };
@@ -100,6 +105,11 @@ impl Closer {
         self.task.lock().is_some()
     }
 
+    /// Whether resizes have been failing for a while, so that some node is not as the plan has it.
+    pub(crate) fn is_failing(&self) -> bool {
+        self.shared.failing_since.lock().is_some_and(|since| since.elapsed() > WARN_AFTER)
+    }
+
     /// Stops closing nodes, and reopens all that are closed.
     pub(crate) async fn reopen_all(&self) -> Result<(), WorkloadError> {
         // A round in progress finishes first, so that none of its resizes arrives after the reopening.
@@ -112,8 +122,9 @@ impl Closer {
 
         let Some(cluster) = self.shared.cluster.lock().clone() else { return Ok(()) };
         for _ in 0..REOPEN_ATTEMPTS {
-            let records = self.shared.run_round(&cluster, false).await?;
-            if records.values().all(|record| record.state() != ClosingState::Closed) {
+            let skips_empty_nodes = false;
+            let outcome = self.shared.run_round(&cluster, skips_empty_nodes).await?;
+            if outcome.is_complete && !outcome.records.values().any(|record| record.lacks_cpus()) {
                 return Ok(());
             }
         }
@@ -134,7 +145,7 @@ impl Shared {
         &self,
         cluster: &ObservedCluster,
         skips_empty_nodes: bool,
-    ) -> Result<Records, WorkloadError> {
+    ) -> Result<RoundOutcome, WorkloadError> {
         let mut reopened_at = self.reopened_at.lock().await;
         let wanted = self.wanted.lock().clone();
         let round = Round {
@@ -166,10 +177,20 @@ async fn run_rounds(shared: Arc<Shared>) {
             if is_full_round {
                 last_full_round_at = Instant::now();
             }
-            match shared.run_round(&cluster, !is_full_round).await {
-                Ok(updated) => records = updated,
+            let outcome = shared.run_round(&cluster, !is_full_round).await;
+
+            let mut failing_since = shared.failing_since.lock();
+            if outcome.as_ref().is_ok_and(|outcome| outcome.is_complete) {
+                *failing_since = None;
+            } else {
+                failing_since.get_or_insert_with(Instant::now);
+            }
+            match outcome {
+                Ok(outcome) => records = outcome.records,
                 Err(error) => tracing::debug!(%error, "cannot close or reopen nodes"),
             }
+        } else {
+            *shared.failing_since.lock() = None;
         }
 
         let in_use =

@@ -29,6 +29,11 @@ impl Record {
         if self.left.is_some() { ClosingState::Closed } else { ClosingState::Reopened }
     }
 
+    /// Whether the node has fewer CPUs than it started with.
+    pub(super) fn lacks_cpus(self) -> bool {
+        self.left.is_some_and(|left| left < self.cpus)
+    }
+
     /// Whether somebody else has resized the closed node to `current` CPUs. Without a resize, a node never grows. One
     /// that has its full size has merely been reopened.
     pub(super) fn is_overridden_by(self, current: Quantity) -> bool {

@@ -35,10 +35,17 @@ pub(super) struct Round<'a> {
     pub(super) skips_empty_nodes: bool,
 }
 
+/// What a round has achieved.
+pub(super) struct RoundOutcome {
+    /// The records after the round.
+    pub(super) records: Records,
+    /// Whether every live node that was asked has answered.
+    pub(super) is_complete: bool,
+}
+
 impl Round<'_> {
-    /// Runs the round, and returns the records as they are afterwards. A node that does not answer is left for the next
-    /// round.
-    pub(super) async fn run(mut self) -> Result<Records, WorkloadError> {
+    /// Runs the round. A node that does not answer is left for the next one.
+    pub(super) async fn run(mut self) -> Result<RoundOutcome, WorkloadError> {
         let stored = records::load(self.config, self.gcs_client).await?;
         let mut records = stored.clone();
 
@@ -58,15 +65,22 @@ impl Round<'_> {
             records::save(self.config, self.gcs_client, &records).await?;
         }
         let before_resizing = records.clone();
-        for (node, size) in resize_all(self.gcs_client, targets).await {
-            if let Some(record) = records.get_mut(&node) {
-                record.left = self.wanted.contains(&node).then_some(size);
+        let new_sizes = resize_all(self.gcs_client, targets.clone()).await;
+        for (node, &size) in &new_sizes {
+            // A task that returns from `ray.get` takes its CPUs back even on a full node, and a resize then enlarges
+            // the node. It keeps its record until it has its original size again.
+            if let Some(record) = records.get_mut(node) {
+                let is_reopened = !self.wanted.contains(node) && size == record.cpus;
+                record.left = if is_reopened { None } else { Some(size) };
             }
         }
         if records != before_resizing {
             records::save(self.config, self.gcs_client, &records).await?;
         }
-        Ok(records)
+
+        let has_answered = |node: &NodeId| sizes.contains_key(node) || !self.raylets.contains_key(node);
+        let is_complete = nodes.iter().all(has_answered) && new_sizes.len() == targets.len();
+        Ok(RoundOutcome { records, is_complete })
     }
 
     /// The nodes that are closed or should be.

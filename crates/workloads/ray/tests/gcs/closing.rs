@@ -88,6 +88,23 @@ async fn a_closed_node_is_observed_at_its_full_size_and_loses_freed_cpus() {
     assert_eq!(plan(&ray, false).await.closing.map(|closing| closing.state), Some(ClosingState::Open));
 }
 
+/// A task that returns from `ray.get` takes its CPU back even on a full node.
+#[tokio::test]
+async fn a_node_that_closing_has_enlarged_gets_its_size_back() {
+    let gcs = cluster();
+    gcs.lock().state.node_states[0].available_resources.insert("CPU".into(), -1.0);
+    let ray = client(&gcs, Access::ReadWrite);
+    plan(&ray, true).await;
+    until("the node has grown", || record(&gcs).contains(r#""left":17.0"#)).await;
+
+    plan(&ray, false).await;
+    let resizes = || gcs.lock().calls["ResizeRayletResourceInstances"];
+    let before = resizes();
+    until("two rounds have run", || resizes() >= before + 4).await;
+    gcs.lock().state.node_states[0].available_resources.insert("CPU".into(), 17.0);
+    until("the node has its size back", || cpus_in_ray(&gcs) == 16.0).await;
+}
+
 #[tokio::test]
 async fn a_client_that_stops_reopens_its_nodes() {
     let gcs = cluster();
