@@ -53,16 +53,16 @@ impl<'a> Load<'a> {
         if amounts.accelerators().is_zero() {
             labels.retain(|term| &*term.key != "ray.io/accelerator-type");
         }
-        let pieces = times(largest, &amounts).unwrap_or(1).max(1);
+        let pieces = times_that_fit(largest, &amounts).unwrap_or(1).max(1);
         Self { node, offering, amounts, pieces, selector: Selector(labels) }
     }
 
     /// Work must not keep accelerators or a reserved type that it has no use for.
-    fn may_go_to(&self, problem: &ScalingInput, offering: Option<&Offering>, labels: &Labels) -> bool {
+    fn may_go_to(&self, input: &ScalingInput, offering: Option<&Offering>, labels: &Labels) -> bool {
         let Some(offering) = offering else { return self.selector.matches(labels) };
         let wastes_accelerators =
             self.amounts.accelerators().is_zero() && !offering.resources.accelerators().is_zero();
-        let is_refused = problem.reserved.contains(&offering.pool.name)
+        let is_refused = input.reserved.contains(&offering.pool.name)
             && !self.amounts.0.keys().any(|name| is_reservable(name));
 
         offering.id == self.offering.id
@@ -72,13 +72,13 @@ impl<'a> Load<'a> {
 
 /// The nodes that stay open. Those that are the least likely to be closed come first.
 pub(super) struct Room<'a> {
-    problem: &'a ScalingInput,
+    input: &'a ScalingInput,
     hosts: Vec<Host<'a>>,
-    supply: LaunchLimits,
+    limits: LaunchLimits,
 }
 
 struct Host<'a> {
-    up: &'a RunningNode,
+    node: &'a RunningNode,
     offering: Option<&'a Offering>,
     free: Resources,
     has_taken_load: bool,
@@ -95,24 +95,23 @@ impl<'a> Room<'a> {
         let mut hosts = Vec::new();
         for &(index, keep) in &decision.kept {
             let machine = &prepared.input.machines[index];
-            if let Some(up) = machine
-                .node
-                .as_ref()
-                .filter(|_| machine.stage == Stage::Running && keep != KeepReason::Headroom)
+            if let Some(node) = &machine.node
+                && machine.stage == Stage::Running
+                && keep != KeepReason::Headroom
             {
                 let offering = draft.offering(&machine.offering);
-                hosts.push(Host { up, offering, free: up.available.clone(), has_taken_load: false });
+                hosts.push(Host { node, offering, free: node.available.clone(), has_taken_load: false });
             }
         }
-        let turns: BTreeMap<&NodeId, usize> = candidates.zip(0..).collect();
-        hosts.sort_by_key(|host| turns.get(&host.up.id).map(Reverse));
+        let closing_order: BTreeMap<&NodeId, usize> = candidates.zip(0..).collect();
+        hosts.sort_by_key(|host| closing_order.get(&host.node.id).map(Reverse));
 
-        Self { problem: &prepared.input, hosts, supply: draft.launch_limits(|_| true) }
+        Self { input: &prepared.input, hosts, limits: draft.launch_limits(|_| true) }
     }
 
     /// Whether the node may be closed: no other node's load counts on it, and its pool keeps its minimum of open nodes.
     pub(super) fn can_lose(&self, node: &Node, offering: &Offering) -> bool {
-        if self.hosts.iter().any(|host| host.up.id == node.id && host.has_taken_load) {
+        if self.hosts.iter().any(|host| host.node.id == node.id && host.has_taken_load) {
             return false;
         }
 
@@ -123,15 +122,17 @@ impl<'a> Room<'a> {
 
     /// The offering of each open node, apart from this one and from those that accept no work.
     pub(super) fn other_nodes(&self, node: &Node) -> impl Iterator<Item = &'a Offering> {
-        let others = self.hosts.iter().filter(|host| host.up.id != node.id && !host.up.total.0.is_empty());
+        let others =
+            self.hosts.iter().filter(|host| host.node.id != node.id && !host.node.total.0.is_empty());
         others.filter_map(|host| host.offering)
     }
 
+    /// Stops counting on a node that is closed or replaced.
     pub(super) fn lose(&mut self, node: &Node) {
-        self.hosts.retain(|host| host.up.id != node.id);
+        self.hosts.retain(|host| host.node.id != node.id);
     }
 
-    /// Books room for the whole load, or returns false.
+    /// Reserves room for the whole load on the other nodes. Returns whether there was enough.
     pub(super) fn take(&mut self, load: &Load<'_>) -> bool {
         let piece = divide_resources(&load.amounts, load.pieces);
         if piece.0.is_empty() {
@@ -141,8 +142,8 @@ impl<'a> Room<'a> {
         let mut left = load.pieces;
         let mut shares = Vec::new();
         for host in &mut self.hosts {
-            let count = times(&piece, &host.free).unwrap_or(0).min(left);
-            if count > 0 && host.accepts(self.problem, load) {
+            let count = times_that_fit(&piece, &host.free).unwrap_or(0).min(left);
+            if count > 0 && host.accepts(self.input, load) {
                 left -= count;
                 shares.push((host, count));
             }
@@ -163,47 +164,47 @@ impl<'a> Room<'a> {
 
     /// The cheapest type of which one node holds the load, if that saves enough.
     pub(super) fn cheaper_offering(&self, load: &Load<'_>) -> Option<OfferingIx> {
-        let problem = self.problem;
-        let ceiling = cost(problem, load.offering) * REPLACEMENT_PERCENT / 100;
-        let suitable = OfferingIx::enumerate(problem.configured_offerings()).filter(|(index, option)| {
+        let input = self.input;
+        let ceiling = cost(input, load.offering) * REPLACEMENT_PERCENT / 100;
+        let suitable = OfferingIx::enumerate(input.configured_offerings()).filter(|(index, option)| {
             let offering = &option.offering;
-            cost(problem, offering) < ceiling
+            cost(input, offering) < ceiling
                 && offering.max > 0
                 && !option.backing_off
-                && !problem.last_resort.contains(index)
+                && !input.last_resort.contains(index)
                 && offering.pool.priority >= load.offering.pool.priority
-                && times(&load.amounts, &offering.resources) > Some(0)
-                && load.may_go_to(problem, Some(offering), &offering.labels)
+                && times_that_fit(&load.amounts, &offering.resources) > Some(0)
+                && load.may_go_to(input, Some(offering), &offering.labels)
         });
 
         let best = suitable.min_by_key(|&(index, option)| {
-            (self.supply.remaining(index) == 0, cost(problem, &option.offering))
+            (self.limits.remaining(index) == 0, cost(input, &option.offering))
         });
         best.map(|(index, _)| index)
     }
 }
 
 impl Host<'_> {
-    /// An idle node that is more expensive had better reach its timeout.
-    fn accepts(&self, problem: &ScalingInput, load: &Load<'_>) -> bool {
-        let is_dearer =
-            |own: &Offering| own.min == 0 && own.max > 0 && cost(problem, own) > cost(problem, load.offering);
-        self.up.id != load.node.id
-            && (self.up.busy || !self.offering.is_some_and(is_dearer))
-            && load.may_go_to(problem, self.offering, &self.up.labels)
+    /// Whether the load may go to this node. It may not to an idle one that is more expensive, which should be removed.
+    fn accepts(&self, input: &ScalingInput, load: &Load<'_>) -> bool {
+        let is_more_expensive =
+            |own: &Offering| own.min == 0 && own.max > 0 && cost(input, own) > cost(input, load.offering);
+        self.node.id != load.node.id
+            && (self.node.busy || !self.offering.is_some_and(is_more_expensive))
+            && load.may_go_to(input, self.offering, &self.node.labels)
     }
 }
 
 /// The price of a node, or its size if there are no prices.
-pub(in crate::ray) fn cost(problem: &ScalingInput, offering: &Offering) -> i128 {
-    if problem.offerings.iter().all(|option| option.offering.price.is_zero()) {
+pub(in crate::ray) fn cost(input: &ScalingInput, offering: &Offering) -> i128 {
+    if input.offerings.iter().all(|option| option.offering.price.is_zero()) {
         return offering.resources.ray_size().as_ten_thousandths();
     }
     offering.price.0.into()
 }
 
 /// How often the part fits into the whole. `None` if it is empty.
-fn times(part: &Resources, whole: &Resources) -> Option<i128> {
+fn times_that_fit(part: &Resources, whole: &Resources) -> Option<i128> {
     part.iter()
         .filter_map(|(name, amount)| {
             whole.get(name).as_ten_thousandths().checked_div(amount.as_ten_thousandths())
