@@ -118,10 +118,10 @@ bench-latency: ray-env ## Time from a new task to the launch, compared with Ray'
 	$(bench-build) --bin ostler
 	$(RAY)/bin/python tools/ray/latency.py $(BENCH)/ostler $(if $(SMALLEST),--trials 1)
 
-bench-libraries: ray-env ## Machine-seconds and time to the result of Data, Train, Tune and Serve, beside Ray's own autoscaler (RUNS=N)
+bench-libraries: ray-env ## Machine-seconds and time to the result of Data, Train, Tune and Serve, beside Ray's own autoscaler (RUNS=N, CONSOLIDATE=1)
 	$(call step,building ostler)
 	$(bench-build) --bin ostler
-	$(SANDBOX) $(RAY)-libraries/bin/python tools/ray/libraries.py $(BENCH)/ostler $(if $(SMALLEST),--only tune --runs 1 --count 1 --seconds 3,$(RUNS:%=--runs %))
+	$(SANDBOX) $(RAY)-libraries/bin/python tools/ray/libraries.py $(BENCH)/ostler $(if $(CONSOLIDATE),--consolidate) $(if $(SMALLEST),--only tune --runs 1 --count 1 --seconds 3,$(RUNS:%=--runs %))
 
 bench-consolidation: ray-env ## Machine-seconds of a stream of tasks and of a Tune sweep after a peak, with `consolidate` and beside Ray's own autoscaler (RUNS=N)
 	$(call step,building ostler)

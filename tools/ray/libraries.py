@@ -150,11 +150,12 @@ def main() -> None:
     parser.add_argument("--count", type=int, default=4, help="blocks, workers, trials or replicas")
     parser.add_argument("--seconds", type=int, default=10, help="of a boot, of the work, and of the idle timeout")
     parser.add_argument("--only", choices=PROGRAMS)
+    parser.add_argument("--consolidate", action="store_true", help="turn on Ostler's setting of that name")
     options = parser.parse_args()
 
     home = Path(tempfile.mkdtemp(prefix=""))
     clusters = [
-        Cluster(home / "o", 6379, options.ostler.resolve(), options.seconds),
+        Cluster(home / "o", 6379, options.ostler.resolve(), options.seconds, consolidate=options.consolidate),
         Cluster(home / "r", 6389, None, options.seconds),
     ]
     for cluster in clusters:
