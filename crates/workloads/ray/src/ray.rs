@@ -10,7 +10,7 @@ use crate::config::{Config, MESSAGE_BYTES_MAX};
 use crate::connection::{GcsConnection, Session, missing_field_error};
 use crate::error::{permanent, timed_out};
 use crate::events;
-use crate::gate::DrainGate;
+use crate::gate::{DrainGate, NodeState};
 use crate::handshake;
 use crate::head::{head_location, probe_former_head};
 use crate::map::{self, decode_hex};
@@ -137,8 +137,10 @@ impl RayWorkload {
         if is_left_to_ray || !is_voluntary {
             return Ok(None);
         }
-        if self.gate.rejects(node, self.current_nodes()).await? {
-            return Ok(Some("it has actors or bundles of a placement group"));
+        match self.gate.check(node, self.current_nodes()).await? {
+            NodeState::Stateful => return Ok(Some("it has actors or bundles of a placement group")),
+            NodeState::Leaving => return Ok(None),
+            NodeState::Stateless => {}
         }
 
         // Only the raylet knows about owners. A busy node could get a new one at any time, so asking would prove
