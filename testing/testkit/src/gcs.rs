@@ -291,7 +291,7 @@ impl Script {
             *available += change;
         }
         node.total_resources.retain(|_, amount| *amount > 0.0);
-        node.available_resources.retain(|_, amount| *amount > 0.0);
+        node.available_resources.retain(|_, amount| *amount != 0.0);
         Some(node.total_resources.clone())
     }
 

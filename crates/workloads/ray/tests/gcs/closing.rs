@@ -32,11 +32,15 @@ fn worker_id() -> NodeId {
 /// Observes the cluster, and publishes a plan in which the worker is closed or open. Returns the observed worker.
 async fn plan(ray: &RayWorkload, is_closed: bool) -> Node {
     let state = ray.observe().await.expect("an observation");
+    publish(ray, is_closed).await;
+    state.nodes[0].clone()
+}
+
+async fn publish(ray: &RayWorkload, is_closed: bool) {
     let closed_nodes = if is_closed { vec![worker_id()] } else { Vec::new() };
     let update =
         StatusUpdate { generation: 1, closed_nodes, consolidates_tasks: true, ..StatusUpdate::default() };
     ray.publish(&update).await.expect("the plan is published");
-    state.nodes[0].clone()
 }
 
 fn cpus_in_ray(gcs: &Gcs) -> f64 {
@@ -92,9 +96,12 @@ async fn a_closed_node_is_observed_at_its_full_size_and_loses_freed_cpus() {
 #[tokio::test]
 async fn a_node_that_closing_has_enlarged_gets_its_size_back() {
     let gcs = cluster();
-    gcs.lock().state.node_states[0].available_resources.insert("CPU".into(), -1.0);
     let ray = client(&gcs, Access::ReadWrite);
-    plan(&ray, true).await;
+    plan(&ray, false).await;
+
+    // Only the raylet knows of a negative amount, so no observation may see it.
+    gcs.lock().state.node_states[0].available_resources.insert("CPU".into(), -1.0);
+    publish(&ray, true).await;
     until("the node has grown", || record(&gcs).contains(r#""left":17.0"#)).await;
 
     plan(&ray, false).await;
