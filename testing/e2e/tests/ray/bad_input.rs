@@ -148,7 +148,9 @@ fn rays_defaults_are_understood() {
     }
     expect![[r#"
         _private/readonly: error: `provider.type`: `readonly` is not supported yet [OSTLER-C023]
+        aws: warning: `provider.cache_stopped_nodes`: Ray's autoscaler restarts stopped workers, but Ostler terminates them and sets up each one anew [OSTLER-C032]
         aws: warning: `head_start_ray_commands`: `ray up` starts Ray's own autoscaler [OSTLER-C039]
+        azure: warning: `provider.cache_stopped_nodes`: Ray's autoscaler restarts stopped workers, but Ostler terminates them and sets up each one anew [OSTLER-C032]
         azure: warning: `head_start_ray_commands`: `ray up` starts Ray's own autoscaler [OSTLER-C039]
         gcp: warning: `head_start_ray_commands`: `ray up` starts Ray's own autoscaler [OSTLER-C039]
         local: error: `provider` is required [OSTLER-C012]
