@@ -14,31 +14,36 @@ from statistics import median
 from libraries import Cluster, Outcome, compare
 
 IDLE_TIMEOUT = 15
+# Importing Tune takes seconds, in which the nodes of the peak would be idle. So that comes first.
 PEAK = """
-import ray, time
+import ray, ray.tune, time
+from library_programs import sweep
 from steady_stream import peak, stream
 ray.init()
 peak(nodes={nodes}, cpus=4)
 """
 STREAM = """
-stream(lambda: time.sleep(3) or bytes(200_000), cpus=1, at_once={at_once}, goes_on=lambda count: count < {count})
+stream(lambda: time.sleep({seconds}) or bytes(200_000), cpus=1, at_once={at_once}, goes_on=lambda count: count < {count})
 """
 SWEEP = """
-from library_programs import sweep
-sweep(trials={count}, at_once={at_once}, work=lambda: time.sleep(10))
+sweep(trials={count}, at_once={at_once}, work=lambda: time.sleep({seconds}))
 """
 
 
 @dataclass(frozen=True)
 class Work:
-    """The work after the peak: `count` tasks or trials of one CPU, of which `at_once` run at a time."""
+    """The work after the peak: `count` tasks or trials of one CPU and `seconds` each, `at_once` at a time."""
 
     program: str
     count: int
     at_once: int
+    seconds: int
 
 
-WORK = {"stream": Work(STREAM, count=420, at_once=7), "sweep": Work(SWEEP, count=36, at_once=3)}
+WORK = {
+    "stream": Work(STREAM, count=420, at_once=7, seconds=3),
+    "sweep": Work(SWEEP, count=18, at_once=3, seconds=20),
+}
 
 
 def race(clusters: list[Cluster], name: str, program: str, runs: int) -> bool:
@@ -82,7 +87,8 @@ def main() -> None:
     for name in [options.only] if options.only else WORK:
         work = WORK[name]
         count = 1 if options.smallest else work.count
-        program = PEAK.format(nodes=nodes) + work.program.format(count=count, at_once=work.at_once)
+        after_peak = work.program.format(count=count, at_once=work.at_once, seconds=work.seconds)
+        program = PEAK.format(nodes=nodes) + after_peak
         if not race(clusters, name, program, options.runs):
             missed.append(name)
     if missed and not options.smallest:
