@@ -23,7 +23,8 @@ ray.init()
 peak(nodes={nodes}, cpus=4)
 """
 STREAM = """
-stream(lambda: time.sleep({seconds}) or bytes(200_000), cpus=1, at_once={at_once}, goes_on=lambda count: count < {count})
+def task(): time.sleep({seconds}); return bytes(200_000)
+stream(task, cpus=1, at_once={at_once}, goes_on=lambda count: count < {count})
 """
 SWEEP = """
 sweep(trials={count}, at_once={at_once}, work=lambda: time.sleep({seconds}))

@@ -50,7 +50,7 @@ class Cluster:
             "RAY_ADDRESS": f"127.0.0.1:{port}",
             "RAY_AUTH_TOKEN": os.urandom(16).hex(),
             "RAY_enable_autoscaler_v2": "1",
-            # All nodes share this host's cores. With a process for each of their CPUs, they would time out as they start.
+            # All nodes share this host's cores. With a process for each CPU, they would time out as they start.
             "RAY_enable_worker_prestart": "0",
             "RAY_CLOUD_INSTANCE_ID": "head",
             "RAY_NODE_TYPE_NAME": "head",
