@@ -44,7 +44,9 @@ impl Pki {
             "kubernetes.default.svc",
         ];
         let server_key = key();
-        let server = named("kube-apiserver", hosts.map(String::from).to_vec());
+        let mut server = named("kube-apiserver", hosts.map(String::from).to_vec());
+        // Python verifies certificates strictly, and Ray's own autoscaler would reject one without this.
+        server.use_authority_key_identifier_extension = true;
         let server = server.signed_by(&server_key, &issuer).expect("a certificate").pem();
         let accounts = key();
 
