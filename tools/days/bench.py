@@ -99,11 +99,12 @@ def run_day(day: Day, args: argparse.Namespace, directory: Path) -> Result:
             outcomes["no spread"], _ = simulate(day, settings._replace(spreads_spot=False), args.ostler, directory)
         return Result(day, outcomes, floor)
 
+    outcomes = side_by_side(day, settings, args.ostler, directory)
+
     # The floor counts running pods. With machines that boot at once, those are the pods that the day asks for.
     # That simulation has no spot prices, so a day with spot has no floor.
     measured = day.after(settings.warm_up_s)
     floor = 0 if args.spot else simulate(measured, settings, args.ostler, directory, boot_s=0)[1]
-    outcomes = side_by_side(day, settings, args.ostler, directory)
     prediction = predict(args.ostler, directory, day, settings, outcomes) if args.predict else None
     return Result(measured, outcomes, floor, prediction)
 
@@ -167,6 +168,8 @@ def main() -> None:
 
     root = Path(tempfile.mkdtemp(prefix="ostler-days-"))
     where = f"The scenarios and logs are in {root}."
+    if args.live:
+        print(f"Each side writes its figures every hour to {root}/*/*/progress.log.\n", flush=True)
     try:
         results = run_days(days, args, root)
     except KeyboardInterrupt:

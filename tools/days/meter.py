@@ -20,7 +20,7 @@ class Rental:
 class Meter:
     """Counts only what happens after `begin` and until `end`."""
 
-    def __init__(self, begin: float, end: float) -> None:
+    def __init__(self, begin: int, end: int) -> None:
         self.begin, self.end = begin, end
         self.rentals: dict[str, Rental] = {}
         self.waits: list[float] = []
@@ -58,10 +58,11 @@ class Meter:
     def _update_reached(self, app: str) -> None:
         self._reached[app] = min(self._wanted[app], max(self._reached[app], self._ready[app]))
 
-    def outcome(self) -> Outcome:
+    def outcome(self, now: float) -> Outcome:
+        """The figures so far. `now` must not be after the end."""
         bill = 0.0
         for rental in self.rentals.values():
-            seconds = min(rental.deleted, self.end) - max(rental.created, self.begin)
+            seconds = min(rental.deleted, now) - max(rental.created, self.begin)
             bill += rental.price * max(seconds, 0) / HOUR
         launches = sum(self.is_running(rental.created) for rental in self.rentals.values())
 

@@ -13,7 +13,7 @@ import autoscalers
 import manifests
 from api import PATIENCE_S, Json
 from autoscalers import Autoscaler
-from generate import STARTUP_S, Day, is_job
+from generate import HOUR, STARTUP_S, Day, is_job
 from lab import Lab
 from machines import BOOT_S, CAPACITY_TYPE, INSTANCE_TYPE, ZONE
 from manifests import BUDGETS, DAEMON_SETS, DEPLOYMENTS, JOBS, NODES, PODS
@@ -24,6 +24,8 @@ from settings import Settings
 
 WRITERS = 6
 DAEMON = "daemon"
+# The seconds of the day between two observations of the recorder.
+RECORDING_INTERVAL_S = 4
 
 
 @dataclass
@@ -83,15 +85,22 @@ class Replay:
             self.start_recorder()
         if ostler:
             self.hand_over(ostler)
-        self.run_until(self.meter.end)
+        for second in [*range(self.meter.begin + HOUR, self.meter.end, HOUR), self.meter.end]:
+            self.run_until(second)
+            self.log_progress(second)
 
         if self.recorder:
             self.lab.stop("recorder")
         self.until("the last pods to run", lambda: self.all_run(self.day.seconds - 1))
-        return self.meter.outcome()
+        return self.meter.outcome(self.meter.end)
 
     def run_until(self, second: float) -> None:
         self.until(f"second {second} of the day", lambda: self.now() >= second, second / self.speed + PATIENCE_S)
+
+    def log_progress(self, second: int) -> None:
+        """A day takes hours, so its figures so far can be read while it runs, and remain if it fails."""
+        with (self.lab.directory / "progress.log").open("a") as log:
+            print(f"hour {(second - self.meter.begin) / HOUR:g}: {self.meter.outcome(second)}", file=log)
 
     def hand_over(self, ostler: Autoscaler) -> None:
         self.lab.start("ostler", ostler.command, ostler.environment)
@@ -108,7 +117,8 @@ class Replay:
 
     def start_recorder(self) -> None:
         recording = self.lab.directory / RECORDING
-        command = [self.recorder, "record", str(recording), f"--kubeconfig={self.lab.kubeconfig}", "--interval=200ms"]
+        interval = f"--interval={max(200, round(RECORDING_INTERVAL_S * 1000 / self.speed))}ms"
+        command = [self.recorder, "record", str(recording), f"--kubeconfig={self.lab.kubeconfig}", interval]
         self.lab.start("recorder", command, {})
         self.until("the recorder", lambda: any(recording.glob("*.changes")))
 

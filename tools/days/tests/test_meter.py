@@ -24,7 +24,8 @@ class WarmUp(unittest.TestCase):
             "launched": Rental(10, 8 * HOUR),
             "launched after": Rental(100, 11 * HOUR),
         }
-        self.assertEqual(meter.outcome()[:2], (21, 1))
+        self.assertEqual(meter.outcome(meter.end)[:2], (21, 1))
+        self.assertEqual(meter.outcome(9 * HOUR).bill, 11)
 
     def test_earlier_evictions_waits_and_losses_do_not_count(self):
         meter = meter_with_service(2)
@@ -35,7 +36,7 @@ class WarmUp(unittest.TestCase):
         meter.add_eviction(3 * HOUR)
         meter.add_wait(created=10 * HOUR - 1, now=10 * HOUR + 59)
 
-        outcome = meter.outcome()
+        outcome = meter.outcome(meter.end)
         self.assertEqual((outcome.evictions, outcome.longest_wait, outcome.lowest_ready_share), (1, 60, 1))
 
 
@@ -47,14 +48,14 @@ class ReadyShare(unittest.TestCase):
         meter.set_replicas("web", 2)
         for _ in range(3):
             meter.add_ready_pods("web", -1, now=4 * HOUR)
-        self.assertEqual(meter.outcome().lowest_ready_share, 1)
+        self.assertEqual(meter.outcome(meter.end).lowest_ready_share, 1)
 
     def test_a_loss_counts_against_the_replicas_that_have_been_ready(self):
         meter = meter_with_service(4)
         meter.set_replicas("web", 8)
         meter.add_ready_pods("web", -1, now=3 * HOUR)
         meter.add_ready_pods("web", 1, now=3 * HOUR + 20)
-        self.assertEqual(meter.outcome().lowest_ready_share, 0.75)
+        self.assertEqual(meter.outcome(meter.end).lowest_ready_share, 0.75)
 
     def test_a_day_of_jobs_has_no_share(self):
-        self.assertIsNone(Meter(0, HOUR).outcome().lowest_ready_share)
+        self.assertIsNone(Meter(0, HOUR).outcome(HOUR).lowest_ready_share)
