@@ -65,7 +65,8 @@ impl Round<'_> {
             records::save(self.config, self.gcs_client, &records).await?;
         }
         let before_resizing = records.clone();
-        let new_sizes = resize_all(self.gcs_client, targets.clone()).await;
+        let resizes = targets.len();
+        let new_sizes = resize_all(self.gcs_client, targets).await;
         for (node, &size) in &new_sizes {
             // A task that returns from `ray.get` takes its CPUs back even on a full node, and a resize then enlarges
             // the node. It keeps its record until it has its original size again.
@@ -79,7 +80,7 @@ impl Round<'_> {
         }
 
         let has_answered = |node: &NodeId| sizes.contains_key(node) || !self.raylets.contains_key(node);
-        let is_complete = nodes.iter().all(has_answered) && new_sizes.len() == targets.len();
+        let is_complete = nodes.iter().all(has_answered) && new_sizes.len() == resizes;
         Ok(RoundOutcome { records, is_complete })
     }
 
