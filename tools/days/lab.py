@@ -54,8 +54,9 @@ class Lab:
                 raise Failure(f"{name} exited with {process.returncode}; see {self.directory / name}.log")
 
     def _serve(self, component: str, *flags: str) -> None:
-        # This trades memory for CPU time, because a slow control plane distorts compressed time.
-        self.start(component, [self.program, component, *flags], {"GOGC": "400"})
+        # A slow control plane distorts compressed time. Rarer garbage collection trades memory for CPU time, and one
+        # thread for each program keeps idle threads from spinning on cores that other pairs need.
+        self.start(component, [self.program, component, *flags], {"GOGC": "400", "GOMAXPROCS": "1"})
 
     def _write_kubeconfig(self, certificate: Path, token: str) -> None:
         cluster = {"server": f"https://{ADDRESS}", "certificate-authority": str(certificate)}
