@@ -302,13 +302,20 @@ pub(crate) fn preview_text(preview: &NodePreview, now: Timestamp, language: Lang
     }
 }
 
-/// The resources that count towards utilization. This excludes the pod limit, Ray's object store, and the resource
-/// that Ray adds to identify each node, such as `node:10.0.0.1`.
+/// The resources that count towards utilization. This excludes the pod limit, Ray's object store, and Ray's internal
+/// resources.
 pub(crate) fn capacity_resources(total: &Resources) -> impl Iterator<Item = (&str, Quantity)> {
-    total
-        .iter()
-        .map(|(name, total)| (&**name, total))
-        .filter(|(name, _)| !name.starts_with("node:") && !["pods", "object_store_memory"].contains(name))
+    total.iter().map(|(name, total)| (&**name, total)).filter(|(name, _)| {
+        !is_ray_internal_resource(name) && !["pods", "object_store_memory"].contains(name)
+    })
+}
+
+/// Whether Ray adds `resource` to identify a node, as with `node:10.0.0.1`, or as an alias for what a placement group
+/// has reserved, as with `CPU_group_0_ID`.
+pub(crate) fn is_ray_internal_resource(resource: &str) -> bool {
+    let id = resource.rsplit('_').next().unwrap_or_default();
+    let ends_with_id = id.len() >= 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+    resource.starts_with("node:") || resource.contains("_group_") && ends_with_id
 }
 
 /// `part` in thousandths of `whole`, saturating at `u16::MAX`. If `whole` is zero, any nonzero `part` saturates.
@@ -323,4 +330,22 @@ pub(crate) fn thousandths(part: Quantity, whole: Quantity) -> u16 {
 /// Rounds thousandths to the nearest percent.
 pub(crate) const fn percent(thousandths: u16) -> u16 {
     thousandths.saturating_add(5) / 10
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A group's alias is fully used as soon as its actor runs, even if the node has many free CPUs.
+    #[test]
+    fn placement_groups_do_not_count_as_capacity() {
+        let id = "5c1f0b7a9d3e4f6a8b2c4d6e8f0a01000000";
+        let aliases = [format!("CPU_group_{id}"), format!("CPU_group_0_{id}"), format!("bundle_group_{id}")];
+        let names = aliases.iter().map(String::as_str).chain(["CPU", "node:10.0.0.1", "user_group_a"]);
+        let total: Resources = names.map(|name| (name, Quantity::units(1))).collect();
+
+        let counted: Vec<&str> = capacity_resources(&total).map(|(name, _)| name).collect();
+
+        assert_eq!(counted, ["CPU", "user_group_a"]);
+    }
 }

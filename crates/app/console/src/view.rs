@@ -7,6 +7,7 @@
 
 use crate::demand::{DemandView, demand_views_in};
 use crate::humanize::{ReasonText, format_ago, format_duration};
+use crate::inventory::is_ray_internal_resource;
 use crate::language::{Language, tr};
 use crate::read_model::JournalLine;
 use ostler_lifecycle::StateName;
@@ -417,7 +418,7 @@ fn resource_usage(node: &Node, vocabulary: Vocabulary, language: Language) -> Ve
     let mut usage = Vec::new();
     for (name, total) in node.total.iter() {
         // Skip Ray's internal resources, such as the `node:10.0.0.1` that identifies each node.
-        if name.starts_with("node:") || is_placement_group_resource(name) {
+        if is_ray_internal_resource(name) {
             continue;
         }
         let used = vocabulary.amount(name, total.saturating_sub(node.available.get(name)));
@@ -425,12 +426,6 @@ fn resource_usage(node: &Node, vocabulary: Vocabulary, language: Language) -> Ve
         usage.push(tr!(language, "{name} {used} of {total}", "{name} {used} / {total}"));
     }
     usage
-}
-
-/// Whether `resource` is one of the aliases, such as `CPU_group_0_ID`, that Ray creates for a placement group.
-fn is_placement_group_resource(resource: &str) -> bool {
-    let id = resource.rsplit('_').next().unwrap_or_default();
-    resource.contains("_group_") && id.len() >= 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 fn provider_view(provider: &ProviderStatus, now: Timestamp) -> ProviderView {
