@@ -227,30 +227,92 @@ fn a_replacement_that_is_under_way_is_finished() {
     assert_eq!(memory.kube.changes, []);
 }
 
+/// The records and the memory of a store that a killed release has left, as today's planner changes them.
+struct Resumed {
+    records: BTreeMap<InstanceId, Instance>,
+    memory: Memory,
+}
+
+impl Resumed {
+    fn open(store: &str, workload: &str) -> Self {
+        let (_directory, path) = copy(store);
+        let store = SqliteStore::open(&path, 100).expect("it opens");
+        let found = store.load(&WorkloadId::from(workload)).expect("it can be read");
+        let record =
+            |(id, text): &(InstanceId, String)| (id.clone(), record_from_text(text).expect("a record"));
+        Self {
+            records: found.instances.iter().map(record).collect(),
+            memory: memory_from_text(&found.memory.expect("a memory")).expect("it can be read"),
+        }
+    }
+
+    /// Plans with what the release observed in a recording, and checks that the steps are the same as it took.
+    fn plan(&mut self, name: &str) -> Report {
+        let Recording { snapshot, plan: recorded, .. } = recording(name);
+        let instances = self.records.values().cloned().collect();
+        let plan = plan(&Snapshot { instances, memory: self.memory.clone(), ..snapshot });
+        assert_eq!(plan.steps, recorded.expect("a plan").steps, "{name}");
+
+        self.records.extend(plan.changed.iter().map(|record| (record.id().clone(), record.clone())));
+        if let Some(memory) = plan.memory {
+            self.memory = memory;
+        }
+        plan.report
+    }
+
+    fn states(&self) -> String {
+        Vec::from_iter(self.records.values().map(|record| record.state().name().to_string())).join(", ")
+    }
+
+    /// The states in the store, and after each of the recordings `PREFIX-1` to `PREFIX-COUNT`.
+    fn story(&mut self, prefix: &str, count: usize) -> Vec<String> {
+        let mut story = vec![self.states()];
+        for number in 1..=count {
+            self.plan(&format!("{prefix}-{number}"));
+            story.push(self.states());
+        }
+        story
+    }
+}
+
+/// Release 0.6.0 was killed while a small node booted, which was to replace a large one.
+#[test]
+fn a_replacement_that_is_booting_is_finished() {
+    let mut resumed = Resumed::open("40a5c944/replacement.sqlite", "prod");
+    assert_eq!(resumed.memory.kube.changes.len(), 1);
+
+    let expected = [
+        "running, allocated",
+        "drain_requested, running",
+        "draining, running",
+        "terminating, running",
+        "terminated, running",
+    ];
+    assert_eq!(resumed.story("40a5c944/replacement", 4), expected);
+    assert_eq!(resumed.memory.kube.changes, []);
+}
+
+/// Release 0.6.0 consolidated Ray nodes by draining them. It was killed while tasks still ran on such a node.
+#[test]
+fn a_ray_node_that_is_draining_stays_until_its_tasks_end() {
+    let mut resumed = Resumed::open("40a5c944/consolidation.sqlite", "ray");
+
+    let expected = ["draining, running", "draining, running", "terminating, running", "terminated, running"];
+    assert_eq!(resumed.story("40a5c944/consolidation", 3), expected);
+}
+
 /// Release 0.5.0 was killed when it had evicted one of the two pods of a node, and while another pool backed off for 90
-/// seconds. It made the recordings after its restart, of which only what it observed is used here.
+/// seconds. It made the recordings after its restart.
 #[test]
 fn a_drain_and_a_back_off_that_are_under_way_go_on() {
-    let (_directory, path) = copy("12921a78/interrupted.sqlite");
-    let store = SqliteStore::open(&path, 100).expect("it opens");
-    let found = store.load(&WorkloadId::from("prod")).expect("it can be read");
-    let mut memory: Memory = memory_from_text(&found.memory.expect("a memory")).expect("it can be read");
-    let record = |(id, text): &(InstanceId, String)| (id.clone(), record_from_text(text).expect("a record"));
-    let mut records: BTreeMap<InstanceId, Instance> = found.instances.iter().map(record).collect();
+    let mut resumed = Resumed::open("12921a78/interrupted.sqlite", "prod");
 
     let mut story = Vec::new();
     for number in 1..=5 {
-        let Recording { snapshot, plan: recorded, .. } = recording(&format!("12921a78/interrupted-{number}"));
-        let snapshot = Snapshot { instances: records.values().cloned().collect(), memory, ..snapshot };
-        let plan = plan(&snapshot);
-        assert_eq!(plan.steps, recorded.expect("a plan").steps, "plan {number}");
-
-        records.extend(plan.changed.iter().map(|record| (record.id().clone(), record.clone())));
-        let states: Vec<String> = records.values().map(|record| record.state().name().to_string()).collect();
-        let until = plan.report.pools.iter().find_map(|pool| pool.backing_off_until);
-        let seconds = until.map_or(0, |until| until.since(snapshot.now).0 / 1000);
-        story.push(format!("{}; backs off for {seconds} s", states.join(", ")));
-        memory = plan.memory.unwrap_or(snapshot.memory);
+        let report = resumed.plan(&format!("12921a78/interrupted-{number}"));
+        let until = report.pools.iter().find_map(|pool| pool.backing_off_until);
+        let seconds = until.map_or(0, |until| until.since(report.at).0 / 1000);
+        story.push(format!("{}; backs off for {seconds} s", resumed.states()));
     }
 
     // The second refusal doubles the wait, so the first one is remembered.
@@ -262,7 +324,7 @@ fn a_drain_and_a_back_off_that_are_under_way_go_on() {
         "terminated, running, allocation_failed, allocation_failed; backs off for 180 s",
     ];
     assert_eq!(story, expected);
-    assert_eq!(memory.kube.changes, []);
+    assert_eq!(resumed.memory.kube.changes, []);
 }
 
 /// These fields are optional, and earlier releases ignore them.
