@@ -2,6 +2,7 @@
 
 use crate::running_ostler::{Cloud, Site};
 use ostler_testkit::ports::free_address;
+use std::net::TcpListener;
 
 /// Stops what a failed test has left in the background.
 pub(crate) struct Started(pub(crate) Site);
@@ -41,6 +42,23 @@ fn a_start_that_fails_shows_why() {
     std::fs::remove_file(site.path("admin")).expect("it is there");
     let (code, said) = site.call("start -f ostler.yaml");
     assert!(code == 3 && said.contains("[OSTLER-D011]") && said.contains("[OSTLER-U040]"), "{said}");
+}
+
+#[test]
+fn stop_warns_if_it_cannot_look_for_closed_ray_nodes() {
+    let site = Site::on(&Cloud::new());
+    let silent_gcs = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = silent_gcs.local_addr().expect("its address");
+    let configuration = format!(
+        "workloads: {{ray: {{kind: ray, address: '{address}', pools: {{cpu: {{provider: here, max: 1, resources: {{CPU: 1}}}}}}}}}}\n\
+         providers: {{here: {{type: process, command: 'true'}}}}\n\
+         store: {{path: ray.db}}\n"
+    );
+    std::fs::write(site.path("ray.yaml"), configuration).expect("a file");
+
+    let (code, said) = site.call("stop -f ray.yaml");
+
+    assert!(code == 0 && said.contains("warning: workload ray: ") && said.contains("[ray.closed]"), "{said}");
 }
 
 #[test]

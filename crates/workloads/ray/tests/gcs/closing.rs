@@ -113,6 +113,31 @@ async fn a_node_that_closing_has_enlarged_gets_its_size_back() {
 }
 
 #[tokio::test]
+async fn resizes_that_keep_failing_are_reported_until_one_succeeds() {
+    let gcs = cluster();
+    let ray = close(&gcs).await;
+    let is_reported = || ray.warnings().concat().contains("does not answer the calls that close or reopen");
+
+    // Only a resize times out after a second. The clock skips ahead, since the warning takes half a minute.
+    gcs.lock().delay = Duration::from_millis(1100);
+    let deadline = Instant::now() + 5 * PATIENCE;
+    while !is_reported() {
+        assert!(Instant::now() < deadline, "no warning");
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_secs(12)).await;
+        tokio::time::resume();
+        ray.observe().await.expect("an observation");
+    }
+
+    gcs.lock().delay = Duration::ZERO;
+    while is_reported() {
+        assert!(Instant::now() < deadline, "the warning stays");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        ray.observe().await.expect("an observation");
+    }
+}
+
+#[tokio::test]
 async fn a_client_that_stops_reopens_its_nodes() {
     let gcs = cluster();
     close(&gcs).await.shut_down().await;
