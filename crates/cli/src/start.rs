@@ -98,6 +98,7 @@ pub(crate) fn start(args: &RunArgs, out: &mut Output) -> Result<Exit, CliError> 
         monitor.save(&saved_path)?;
         monitor.stop()?;
         out.line("stopped Ray's autoscaler")?;
+        out.flush()?;
     }
 
     // If Ostler does not start, restart the monitor, so that the cluster is not left without an autoscaler.

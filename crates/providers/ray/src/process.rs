@@ -154,7 +154,7 @@ impl Bridge {
     }
 
     fn start_error(&self, reason: &str) -> ProviderError {
-        let hint = "set `python` to the one that has Ray";
+        let hint = "set `python` to one that can import Ray and the provider";
         let message =
             format!("cannot start Ray's node provider: {reason}. Log: {}; {hint}", self.log_path().display());
         ProviderError::new(FailureClass::Permanent, "OSTLER-P701", message)
