@@ -338,6 +338,7 @@ pub(super) fn is_settling(
     draft: &Draft<'_>,
     policy: &KubePolicy,
     cluster: &Cluster,
+    instance: &Instance,
     node: &KubeNode,
     template: &KubeNode,
 ) -> bool {
@@ -352,10 +353,14 @@ pub(super) fn is_settling(
         return false;
     }
 
-    // A label that the provider sets is either there from the start, or never. The id of a template is its offering's.
-    let declared = draft.offering(&template.id.as_str().into()).and_then(|offering| offering.node.as_deref());
+    // A label that the provider sets is either there from the start, or never. Nor does a node get the labels of a
+    // configuration that is newer than its launch.
+    let offering = draft.offering(instance.offering());
+    let is_older = offering.is_some_and(|offering| is_outdated(instance, offering));
+    let declared = offering.and_then(|offering| offering.node.as_deref());
     let may_appear_later = |key: &str| {
-        key != HOSTNAME && declared.is_none_or(|declared| !declared.provider_labels.contains_key(key))
+        let is_from_provider = declared.is_some_and(|declared| declared.provider_labels.contains_key(key));
+        !is_older && !is_from_provider && key != HOSTNAME
     };
     let has_extra_taint = node.taints.iter().any(|taint| !template.taints.contains(taint));
     let differs = has_extra_taint

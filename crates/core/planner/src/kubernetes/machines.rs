@@ -129,7 +129,14 @@ fn match_instances<'a>(
 
         let mut stage = managed_stage(draft, instance, node);
         if let (Stage::Running, Some(offering), Some(node)) = (stage, offering, node)
-            && learn::is_settling(draft, policy, cluster, &cluster.nodes[node], &offerings[offering].template)
+            && learn::is_settling(
+                draft,
+                policy,
+                cluster,
+                instance,
+                &cluster.nodes[node],
+                &offerings[offering].template,
+            )
         {
             stage = Stage::Settling;
         }

@@ -11,6 +11,7 @@ use super::expected::{ExpectedNode, NodePredictor};
 use super::{learn, repair};
 use crate::attempts::{FailedLaunch, LaunchFault, machines, record_trial};
 use crate::draft::Draft;
+use crate::fleet::is_outdated;
 use crate::memory::LearnedNode;
 use crate::steps::scale::trials;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -50,8 +51,12 @@ pub(super) fn check_new_nodes(draft: &mut Draft<'_>, policy: &KubePolicy, cluste
         let instance = &draft.instances[&serial];
         let Some(node) = instance.state().node().and_then(|id| nodes.get(id)) else { continue };
         let Some(offering) = draft.offering(instance.offering()) else { continue };
+        // A node of an older configuration says nothing about the next launch.
+        if is_outdated(instance, offering) {
+            continue;
+        }
         let template = predictor.predict(offering).into_template_node(draft, offering, &tester.zone_labels);
-        if !node.ready || learn::is_settling(draft, policy, cluster, node, &template) {
+        if !node.ready || learn::is_settling(draft, policy, cluster, instance, node, &template) {
             continue;
         }
 

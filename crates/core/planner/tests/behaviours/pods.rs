@@ -69,6 +69,27 @@ fn a_driver_gets_time_to_label_a_node_and_a_pool_without_it_buys_no_more() {
 }
 
 #[test]
+fn a_new_node_is_not_expected_to_get_a_label_that_was_added_after_its_launch() {
+    let launches = |hash_at_launch: &str| {
+        let world = format!(
+            "policy kubernetes
+            pool a cpu=4 pods=110 label:team=web hash=new
+            inst i1 a running hash={hash_at_launch}
+            pod web cpu=1"
+        );
+        let plan = changed(&world, |snapshot| {
+            let now = snapshot.now;
+            cluster(snapshot).specs[0].node_selector.insert("team".into(), "web".into());
+            let node = &mut cluster(snapshot).nodes[0];
+            node.labels = Default::default();
+            node.ready_since = now;
+        });
+        bought(&plan).len()
+    };
+    assert_eq!(["new", "old"].map(launches), [0, 1]);
+}
+
+#[test]
 fn a_pod_that_avoids_a_label_of_the_provider_gets_no_node() {
     let plan = changed(ZONES, |snapshot| {
         let provider_labels = [(NODE_POOL.into(), "".into())].into();
