@@ -171,7 +171,7 @@ fn can_meet(pool: &Value, rule: &NodeRequirement) -> bool {
 
     // The NodePool does not list the values, so Karpenter may choose one for the pod. A node can have the label only if
     // the cloud sets it or a requirement of the NodePool names it. No pod can know the hostname of a future node.
-    let may_have_label = is_cloud_label(key)
+    let may_have_label = is_well_known(pool, key)
         || pool_requirements
             .iter()
             .any(|requirement| requirement.key == key && requirement.operator != Operator::DoesNotExist);
@@ -183,6 +183,16 @@ fn can_meet(pool: &Value, rule: &NodeRequirement) -> bool {
         }
         NodeOperator::Exists | NodeOperator::Gt | NodeOperator::Lt => may_have_label,
         NodeOperator::NotIn | NodeOperator::DoesNotExist | NodeOperator::Unknown => holds_with(None),
+    }
+}
+
+/// Whether Karpenter lets pods select this label although the NodePool does not name it. It knows those of EKS only in
+/// Auto Mode, whose node classes are in the same domain.
+fn is_well_known(pool: &Value, key: &str) -> bool {
+    const EKS: &str = "eks.amazonaws.com";
+    match key.split_once('/') {
+        Some((EKS, _)) => pool["spec"]["template"]["spec"]["nodeClassRef"]["group"] == EKS,
+        _ => is_cloud_label(key),
     }
 }
 
@@ -245,6 +255,17 @@ mod tests {
                 .is_none()
         };
         assert!(reaches("a") && !reaches("c"));
+    }
+
+    #[test]
+    fn the_labels_of_eks_are_known_only_in_auto_mode() {
+        let fits = |group: &str| {
+            let mut pool = pool();
+            pool["spec"]["template"]["spec"]["nodeClassRef"] = json!({"group": group});
+            let selector = json!({"nodeSelector": {"eks.amazonaws.com/instance-family": "m6i"}});
+            reason(&pool, selector, &[]).is_none()
+        };
+        assert_eq!(["eks.amazonaws.com", "karpenter.k8s.aws"].map(fits), [true, false]);
     }
 
     #[test]
