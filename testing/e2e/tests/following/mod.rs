@@ -63,6 +63,25 @@ async fn series_with_karpenter() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_pool_at_its_limit_stays_there_during_the_handover() {
+    let cluster = Cluster::new().await;
+    let mut world = World::new(cluster.lab.kubeconfig(), cluster.lab.kubeconfig()).await;
+    let two_nodes = manifest::Manifest { limit: manifest::Limit::Cores(8), ..Default::default() };
+    world.apply("general", two_nodes.patch()).await;
+    world.scale("general", 2).await;
+    world.until("two pods have a node", async || world.placed("general").await.len() == 2).await;
+    world.scale("general", 4).await;
+
+    world.restart().await;
+    world.hand_over("general").await;
+    world.until("Ostler reaches the limit", async || world.report().await.contains("limit_reached")).await;
+
+    let report = world.report().await;
+    assert!(!report.contains("launch_demand"), "{report}");
+    assert_eq!(world.list("NodeClaim", "").await.len(), 2, "{report}");
+}
+
 /// The store outlives an Ostler that has given its nodes back, and the next Ostler's file lacks their type.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_an_old_record_is_refused_without_waiting() {

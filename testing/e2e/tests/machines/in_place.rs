@@ -219,6 +219,9 @@ impl<'a> Switch<'a> {
         self.shell.run(&format!("{} --timeout 1s", self.back), 1, &["stop it first"]).await;
         assert_eq!(self.metadata(), before);
 
+        self.stop_at("nodepools", self.there).await;
+        assert_eq!(self.metadata(), before);
+
         self.stop_at("nodes", self.there).await;
         self.stop_at("nodeclaims", self.there).await;
         ostler.kill().await.expect("Ostler stops");

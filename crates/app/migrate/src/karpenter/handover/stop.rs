@@ -4,6 +4,7 @@
 //! disruption budget of zero, and keeps its original settings in annotations.
 
 use crate::common::handover::{Disown, failed, write_and_disown};
+use kube::api::{Patch, PatchParams};
 use ostler_kube_client::KubeError;
 use ostler_kube_client::fields::name;
 use ostler_provider_nodeclaims::node_pool::budgets::{self, BUDGETS, BUDGETS_AT_HANDOVER, budgets};
@@ -58,6 +59,13 @@ pub(super) async fn stop(client: &kube::Client, pool: &Value) -> Result<(), Kube
         patch["metadata"]["annotations"][LIMITS_AT_HANDOVER] = Value::from(others).to_string().into();
     }
     write(client, pool, &patch, Disown::Metadata).await
+}
+
+/// Submits the patch that stops a NodePool as a dry run, which admission policies and webhooks can refuse.
+pub(super) async fn dry_run(client: &kube::Client, pool: &Value) -> Result<(), KubeError> {
+    let (params, patch) = (PatchParams::default().dry_run(), Patch::Merge(stop_patch(pool)));
+    let accepted = api(client.clone()).patch(name(pool), &params, &patch).await;
+    accepted.map(drop).map_err(failed(&format!("change NodePool {}", name(pool))))
 }
 
 /// Applies the NodePool's [`restore_patch`].

@@ -66,6 +66,14 @@ pub(super) fn node_pool_name(claim: &DynamicObject) -> &str {
     labels.map(String::as_str).chain(ostler_pool).find(|name| !name.is_empty()).unwrap_or_default()
 }
 
+/// Fails if the API server would refuse to stop one of the selected NodePools. Changes nothing.
+pub(super) async fn check_stoppable(client: &Client, selected: &NodePoolNames) -> Result<(), KubeError> {
+    for pool in read(client).await?.with_names(selected) {
+        stop::dry_run(client, pool).await?;
+    }
+    Ok(())
+}
+
 /// Stops the selected NodePools, and returns the lines that show their patches to GitOps users.
 ///
 /// The NodePools are read again, because someone may have edited them while the command was waiting.

@@ -2,8 +2,8 @@
 //! pods.
 //!
 //! It asks the running Ostler for a [`Forecast`]: which offering (kind of machine of a pool) each node matches. It then
-//! "stops" the NodePools by setting their limit and disruption budget to zero, and "adopts" the nodes by adding
-//! Ostler's metadata to them and their NodeClaims. Nodes that are still starting are retried until the timeout.
+//! "adopts" the nodes by adding Ostler's metadata to them and their NodeClaims, and "stops" the NodePools by setting
+//! their limit and disruption budget to zero. Nodes that are still starting are retried until the timeout.
 
 use super::{Machine, Write, check_permissions, list_machines, metadata, pod_preview, summary, write_all};
 use crate::common::handover::{
@@ -27,6 +27,8 @@ use tokio::time::Instant;
 
 /// Karpenter deletes a claim whose node has not registered within this time.
 const STARTS_WITHIN: Millis = Millis::secs(900);
+/// How long Ostler gets to notice an adopted node. It needs a few seconds, unless the node has gone in the meantime.
+const NOTICED_WITHIN: Duration = Duration::from_secs(30);
 
 /// A takeover that has passed its checks, and has not changed the cluster yet.
 #[expect(missing_debug_implementations, reason = "a client has none")]
@@ -178,7 +180,7 @@ impl TakeOver {
 
         let expiry = expiries.into_iter().min().map(|(at, claim)| {
             let hours = pluralize((at.since(now()).0 / 3_600_000) as usize, "hour");
-            format!("Karpenter still ends these nodes at their expireAfter, first {claim} in {hours}. Ostler renews them earlier, unless something keeps them.")
+            format!("Karpenter still terminates these nodes at their expireAfter, first {claim} in {hours}. Ostler renews them earlier, unless something keeps them.")
         });
         [
             section("Nodes to adopt", adopted),
@@ -189,14 +191,20 @@ impl TakeOver {
         .concat()
     }
 
-    /// Stops the NodePools, adopts their nodes, and checks that Ostler has taken over. `report` is told of each node
+    /// Adopts the nodes, stops their NodePools, and checks that Ostler has taken over. `report` is told of each node
     /// for which that has to wait.
     ///
     /// # Errors
     /// Ostler has stopped responding, or the API server failed.
     pub async fn execute(mut self, report: &dyn Fn(&str)) -> Result<Outcome, HandoverError> {
+        switch::check_stoppable(self.ostler.client(), &self.selected).await?;
+
+        // Ostler launches for a NodePool as soon as it is stopped, and counts only adopted nodes toward its limits. So
+        // it must have the ready nodes first.
+        let adopted = self.adopt_ready_nodes().await?;
+        self.wait_until_managed(&adopted).await?;
         let advice = switch::stop(self.ostler.client(), &self.selected).await?;
-        let adopted_count = self.adopt_nodes(report).await?;
+        let adopted_count = adopted.len() + self.adopt_remaining_nodes(report).await?;
 
         let mut problems = Problems::new();
         for (machine, _, action) in self.actions() {
@@ -213,22 +221,40 @@ impl TakeOver {
         Ok(Outcome { summary, problems, advice })
     }
 
+    /// Adopts the nodes that can be adopted now, and returns their names.
+    async fn adopt_ready_nodes(&mut self) -> Result<Vec<String>, HandoverError> {
+        self.machines = list_machines(self.ostler.client()).await?;
+        let (nodes, writes) = self.writes().into_iter().unzip();
+        write_all(self.ostler.client(), writes).await?;
+        Ok(nodes)
+    }
+
+    /// Waits until Ostler reports that it manages these nodes, but no longer than [`NOTICED_WITHIN`].
+    async fn wait_until_managed(&mut self, nodes: &[String]) -> Result<(), HandoverError> {
+        let deadline = Instant::now() + NOTICED_WITHIN;
+        let is_managed = |forecast: &Forecast, node: &str| {
+            matches!(forecast.nodes.get(node), Some(TakeoverOutcome::Managed { adoption: None, .. }))
+        };
+        while !nodes.iter().all(|node| is_managed(&self.forecast, node)) && Instant::now() < deadline {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            self.update_forecast().await?;
+        }
+        Ok(())
+    }
+
     /// Adopts nodes in rounds, until none is left to adopt or the timeout has passed. Returns how many were adopted.
-    async fn adopt_nodes(&mut self, report: &dyn Fn(&str)) -> Result<usize, HandoverError> {
+    async fn adopt_remaining_nodes(&mut self, report: &dyn Fn(&str)) -> Result<usize, HandoverError> {
         let deadline = Instant::now() + self.timeout;
         let mut adopted_count = 0;
         let mut reported = BTreeSet::new();
         loop {
             // Karpenter needs a moment to notice that the NodePools are stopped.
             tokio::time::sleep(POLL_INTERVAL).await;
-            self.machines = list_machines(self.ostler.client()).await?;
+            let adopted_now = self.adopt_ready_nodes().await?.len();
+            adopted_count += adopted_now;
 
-            let writes = self.writes();
             let is_waiting = self.actions().any(|(.., action)| matches!(action, Action::Retry(_)));
-            let is_done = writes.is_empty() && !is_waiting;
-            adopted_count += writes.len();
-            write_all(self.ostler.client(), writes).await?;
-
+            let is_done = adopted_now == 0 && !is_waiting;
             if is_done || Instant::now() >= deadline {
                 return Ok(adopted_count);
             }
@@ -298,8 +324,8 @@ impl TakeOver {
         ready_at.is_none_or(|at| at + Millis::secs(3) < self.forecast_at)
     }
 
-    /// The patches of each machine that can be adopted now: first that of the node, and then that of the claim.
-    fn writes(&self) -> Vec<Vec<Write>> {
+    /// The name of each node that can be adopted now, with its patches: first that of the node, then that of the claim.
+    fn writes(&self) -> Vec<(String, Vec<Write>)> {
         let mut writes = Vec::new();
         for (machine, pool, action) in self.actions() {
             let Action::Adopt { node, adoption, .. } = action else { continue };
@@ -308,10 +334,9 @@ impl TakeOver {
             // Remove the owner, because deleting a NodePool deletes the claims that it owns.
             let mut claim_patch = metadata::adopt_patch(&machine.claim, &claim, pool, adoption);
             claim_patch["metadata"]["ownerReferences"] = Value::Null;
-            writes.push(vec![
-                Write::Node(node.name_any(), metadata::adopt_patch(node, &claim, pool, adoption)),
-                Write::Claim(claim, claim_patch),
-            ]);
+            let node_patch = metadata::adopt_patch(node, &claim, pool, adoption);
+            let patches = vec![Write::Node(node.name_any(), node_patch), Write::Claim(claim, claim_patch)];
+            writes.push((node.name_any(), patches));
         }
         writes
     }
