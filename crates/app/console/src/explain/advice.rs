@@ -97,8 +97,9 @@ const fn kubernetes_node_advice(why: &KubeKeepReason) -> Option<Advice> {
         KubeKeepReason::AtMinimum => LOWER_MINIMUM,
         KubeKeepReason::Headroom => REDUCE_HEADROOM,
         KubeKeepReason::AboveThreshold { .. } => [
-            "Ostler looks for other nodes for its pods if you set `scale_down.consolidate: true`.",
-            "`scale_down.consolidate: true` にすれば、Pod の移動先を探す。",
+            "Ostler looks for other nodes for its pods if you set `scale_down.consolidate: true`, or in a NodePool \
+             `consolidationPolicy: WhenEmptyOrUnderutilized`.",
+            "`scale_down.consolidate: true`（NodePool では `consolidationPolicy: WhenEmptyOrUnderutilized`）にすれば、Pod の移動先を探す。",
         ],
         // The advice is the same whether the removal is forced, as for an expired node, or only saves money.
         KubeKeepReason::PodFitsNowhere { .. } | KubeKeepReason::ForcedRemovalLacksRoom { .. } => [

@@ -311,7 +311,9 @@ fn explain_machine(
     }
     // A machine whose node has not joined may have failed, and the provider's details point to its log.
     let details = instance.and_then(|record| status.details.get(&record.instance));
-    facts.add(["details", "詳細"], details.map_or("", String::as_str));
+    if node_view.is_none_or(|node| node.details.is_none()) {
+        facts.add(["details", "詳細"], details.map_or("", String::as_str));
+    }
 
     let name = instance
         .map(|record| record.instance.to_string())

@@ -128,7 +128,7 @@ pub const DIFFERENCES: &[Difference] = &[
         id: "small-saving",
         case: "a cheaper node would do",
         karpenter: "replaces the node for any saving",
-        ostler: "replaces it to save 15 %, or 4 % for hours",
+        ostler: "replaces it to save 15 %, or after some hours to save 4 %",
         remedy: "`scale_down.min_saving`",
         is_general: true,
         concerns: |pool| pool.moves_pods_to_save(),

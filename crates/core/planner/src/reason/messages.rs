@@ -469,7 +469,7 @@ impl Vocabulary {
             KubeKeepReason::NodeNotReady { node } => return format!("starting: node {node} is not ready"),
             KubeKeepReason::NodeTainted { node, taint } => {
                 return format!(
-                    "starting: node {node} has the taint {taint}, which is not in its pool's `taints`"
+                    "starting: node {node} still has the taint {taint}; if that stays, add it to its pool's `taints`"
                 );
             }
             KubeKeepReason::BeingRemoved => "shutting down",
