@@ -292,13 +292,10 @@ impl Comparison {
     }
 }
 
-/// A sentence on how far the simulation was off in live tests. `docs/benchmarks.md` has the measurements.
+/// A sentence that says where to find how far the simulation was off in live tests.
 const fn measured_error(kind: Kind) -> &'static str {
     match kind {
-        Kind::Kubernetes => {
-            "In live tests, its bill was off by up to 4%, and its evictions by up to a factor of four."
-        }
-        Kind::Ray => "In a live test, the two bills were off by up to 7%.",
+        Kind::Kubernetes | Kind::Ray => "For its error in live tests, see docs/benchmarks.md.",
         Kind::Polars => "Its error has not been measured for Polars.",
     }
 }

@@ -64,7 +64,7 @@ fn an_hour_side_by_side_with_another_file() {
         The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. Your own configuration (`ostler savings -f ostler.yaml`) may give another result.
         Savings Plans and Reserved Instances are not known, so their machines count at these prices too.
         In the first line, a pod runs on spot, Arm or burstable machines only if it did.
-        Ostler's figures are from a simulation. In live tests, its bill was off by up to 4%, and its evictions by up to a factor of four.
+        Ostler's figures are from a simulation. For its error in live tests, see docs/benchmarks.md.
         --- exit 0
     "#]]);
 }
@@ -86,7 +86,7 @@ fn without_prices_core_hours_are_compared() {
         Unserved work waited for longer than two boots, and never got a node.
         To compare costs, pass --prices, or give each pool a price.
         The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. Your own configuration (`ostler savings -f ostler.yaml`) may give another result.
-        Ostler's figures are from a simulation. In live tests, its bill was off by up to 4%, and its evictions by up to a factor of four.
+        Ostler's figures are from a simulation. For its error in live tests, see docs/benchmarks.md.
         --- exit 0
     "#]]);
 }
@@ -237,7 +237,7 @@ fn gaps_and_damaged_files_cost_only_their_own_time() {
         The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. Your own configuration (`ostler savings -f ostler.yaml`) may give another result.
         Savings Plans and Reserved Instances are not known, so their machines count at these prices too.
         In the first line, a pod runs on spot, Arm or burstable machines only if it did.
-        Ostler's figures are from a simulation. In live tests, its bill was off by up to 4%, and its evictions by up to a factor of four.
+        Ostler's figures are from a simulation. For its error in live tests, see docs/benchmarks.md.
         --- exit 0
     "#]]);
 }
@@ -359,7 +359,7 @@ fn a_node_group_keeps_its_size_and_waiting_pods_wait() {
         The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. Your own configuration (`ostler savings -f ostler.yaml`) may give another result.
         Savings Plans and Reserved Instances are not known, so their machines count at these prices too.
         In the first line, a pod runs on spot, Arm or burstable machines only if it did.
-        Ostler's figures are from a simulation. In live tests, its bill was off by up to 4%, and its evictions by up to a factor of four.
+        Ostler's figures are from a simulation. For its error in live tests, see docs/benchmarks.md.
         --- exit 0
     "#]]);
 }
@@ -405,7 +405,7 @@ fn prices_the_report_and_the_recording_pass_through_pipes() {
     let output = savings.stdin(std::fs::File::open(prices).expect("a file")).output().expect("it runs");
     let page = String::from_utf8_lossy(&output.stdout);
     assert!(page.starts_with("<!doctype") && page.ends_with("</html>\n"), "{}", test_env.shown(&output));
-    for text in ["shop · a simulation", "0.0006 EUR", "21 September 2026", "defaults", "off by up to"] {
+    for text in ["shop · a simulation", "0.0006 EUR", "21 September 2026", "defaults", "error in live tests"] {
         assert!(page.contains(text), "{text}: {page}");
     }
 
