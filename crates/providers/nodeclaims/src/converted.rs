@@ -139,7 +139,7 @@ impl ConvertedPools {
         }
 
         // Suspend the pools whose NodePool stays with Karpenter. If the pools are `followed` (converted again whenever
-        // a NodePool changes), each NodePool always has exactly one autoscaler. If they were converted once into a
+        // a NodePool changes), only one autoscaler ever launches for a NodePool. If they were converted once into a
         // file, that begins only with the first handover. Until then both autoscalers launch, so that pods get nodes
         // whichever of them the user stops.
         let converted: BTreeSet<String> = origins.iter().map(|(_, origin)| origin.name.clone()).collect();

@@ -1,8 +1,9 @@
 //! Hands running nodes over between Karpenter and Ostler by patching their metadata. No pod is evicted.
 //!
 //! The labels of the NodeClaim decide which autoscaler owns a node. A handover to Ostler patches the claim after the
-//! node, and a handover back to Karpenter patches the claim first. So an interrupted handover leaves at worst a node of
-//! Karpenter that still has Ostler's `do-not-disrupt` annotation, and either direction can continue from there.
+//! node, and a handover back to Karpenter patches the claim first. So an interrupted handover can leave a node of
+//! Karpenter with Ostler's `do-not-disrupt` annotation, or nodes of Ostler in a NodePool that still runs. Either
+//! direction can continue from there.
 
 mod give_back;
 mod metadata;
