@@ -259,6 +259,7 @@ impl ReplacementSearch<'_, '_> {
     ///
     /// - Its pool has `drain_first`, and the limits allow exactly the machines that exist. None of those is starting,
     ///   because that one may have to take the pods of the last drain, and the provider may yet refuse it.
+    /// - Its pool is not suspended. Such a pool always looks full, and Ostler could launch no replacement in it.
     /// - No machine is terminating, and none in the same pool group is draining.
     /// - No pod blocks the drain, and all pods can be evicted at once, because they stay pending until the launch.
     fn may_drain_first(&self, machine: MachineIx) -> bool {
@@ -270,7 +271,7 @@ impl ReplacementSearch<'_, '_> {
                 && sim.limits.exceeded_maximum(offering).is_none()
                 && !sim.limits.exceeds_weighted_limit(offering)
         };
-        sim.input.pool_rules(machine).is_some_and(|rules| rules.drain_first)
+        sim.input.pool_rules(machine).is_some_and(|rules| rules.drain_first && !rules.is_suspended)
             && self.candidates.machines[machine].temporary_blocker.is_none()
             && sim.machine(machine).offering.is_some_and(is_exactly_at_limit)
             && sim.input.machines.iter().all(|other| other.stage != Stage::Terminating)
