@@ -353,14 +353,15 @@ pub(super) fn is_settling(
         return false;
     }
 
-    // A label that the provider sets is either there from the start, or never. Nor does a node get the labels of a
-    // configuration that is newer than its launch.
+    // A label that the provider sets is either there from the start, or never. Nor does a node get the labels that
+    // were configured after its launch. Those that a driver adds may still appear.
     let offering = draft.offering(instance.offering());
-    let is_older = offering.is_some_and(|offering| is_outdated(instance, offering));
+    let edited_since_launch = offering.filter(|offering| is_outdated(instance, offering));
     let declared = offering.and_then(|offering| offering.node.as_deref());
     let may_appear_later = |key: &str| {
         let is_from_provider = declared.is_some_and(|declared| declared.provider_labels.contains_key(key));
-        !is_older && !is_from_provider && key != HOSTNAME
+        let is_from_edit = edited_since_launch.is_some_and(|offering| offering.labels.contains_key(key));
+        !is_from_provider && !is_from_edit && key != HOSTNAME
     };
     let has_extra_taint = node.taints.iter().any(|taint| !template.taints.contains(taint));
     let differs = has_extra_taint
