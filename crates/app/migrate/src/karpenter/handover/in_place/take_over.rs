@@ -27,7 +27,7 @@ use tokio::time::Instant;
 
 /// Karpenter deletes a claim whose node has not registered within this time.
 const STARTS_WITHIN: Millis = Millis::secs(900);
-/// How long Ostler gets to notice an adopted node. It needs a few seconds, unless the node has gone in the meantime.
+/// How long Ostler gets to notice an adopted node. It usually needs a few seconds.
 const NOTICED_WITHIN: Duration = Duration::from_secs(30);
 
 /// A takeover that has passed its checks, and has not changed the cluster yet.
@@ -201,10 +201,10 @@ impl TakeOver {
 
         // Ostler launches for a NodePool as soon as it is stopped, and counts only adopted nodes toward its limits. So
         // it must have the ready nodes first.
-        let adopted = self.adopt_ready_nodes().await?;
-        self.wait_until_managed(&adopted).await?;
+        let mut adopted_count = self.adopt_ready_nodes().await?;
+        self.wait_until_managed(report).await?;
         let advice = switch::stop(self.ostler.client(), &self.selected).await?;
-        let adopted_count = adopted.len() + self.adopt_remaining_nodes(report).await?;
+        adopted_count += self.adopt_remaining_nodes(report).await?;
 
         let mut problems = Problems::new();
         for (machine, _, action) in self.actions() {
@@ -221,25 +221,45 @@ impl TakeOver {
         Ok(Outcome { summary, problems, advice })
     }
 
-    /// Adopts the nodes that can be adopted now, and returns their names.
-    async fn adopt_ready_nodes(&mut self) -> Result<Vec<String>, HandoverError> {
+    /// Adopts the nodes that can be adopted now, and returns their number.
+    async fn adopt_ready_nodes(&mut self) -> Result<usize, HandoverError> {
         self.machines = list_machines(self.ostler.client()).await?;
-        let (nodes, writes) = self.writes().into_iter().unzip();
+        let writes = self.writes();
+        let count = writes.len();
         write_all(self.ostler.client(), writes).await?;
-        Ok(nodes)
+        Ok(count)
     }
 
-    /// Waits until Ostler reports that it manages these nodes, but no longer than [`NOTICED_WITHIN`].
-    async fn wait_until_managed(&mut self, nodes: &[String]) -> Result<(), HandoverError> {
+    /// Waits until Ostler manages the adopted nodes of the NodePools that still run, including those that an
+    /// interrupted command has adopted. Gives up after [`NOTICED_WITHIN`], and tells `report`.
+    async fn wait_until_managed(&mut self, report: &dyn Fn(&str)) -> Result<(), HandoverError> {
         let deadline = Instant::now() + NOTICED_WITHIN;
-        let is_managed = |forecast: &Forecast, node: &str| {
-            matches!(forecast.nodes.get(node), Some(TakeoverOutcome::Managed { adoption: None, .. }))
-        };
-        while !nodes.iter().all(|node| is_managed(&self.forecast, node)) && Instant::now() < deadline {
+        let running = &self.selected - &self.pools.names(node_pool::is_handed_over);
+        loop {
+            self.machines = list_machines(self.ostler.client()).await?;
+            let Some(node) = self.first_unnoticed_node(&running) else { return Ok(()) };
+            if Instant::now() >= deadline {
+                report(&format!("warning: Ostler does not count node/{node} toward its limits yet"));
+                return Ok(());
+            }
+
             tokio::time::sleep(POLL_INTERVAL).await;
             self.update_forecast().await?;
         }
-        Ok(())
+    }
+
+    /// An adopted node of these NodePools that Ostler does not manage according to the latest forecast.
+    fn first_unnoticed_node(&self, node_pools: &NodePoolNames) -> Option<String> {
+        for Machine { claim, node } in &self.machines {
+            let Some(node) = node else { continue };
+            let is_adopted =
+                metadata::is_owned_by_ostler(claim) && node_pools.contains(switch::node_pool_name(claim));
+            let outcome = self.forecast.nodes.get(node.name_any().as_str());
+            if is_adopted && !matches!(outcome, Some(TakeoverOutcome::Managed { adoption: None, .. })) {
+                return Some(node.name_any());
+            }
+        }
+        None
     }
 
     /// Adopts nodes in rounds, until none is left to adopt or the timeout has passed. Returns how many were adopted.
@@ -250,7 +270,7 @@ impl TakeOver {
         loop {
             // Karpenter needs a moment to notice that the NodePools are stopped.
             tokio::time::sleep(POLL_INTERVAL).await;
-            let adopted_now = self.adopt_ready_nodes().await?.len();
+            let adopted_now = self.adopt_ready_nodes().await?;
             adopted_count += adopted_now;
 
             let is_waiting = self.actions().any(|(.., action)| matches!(action, Action::Retry(_)));
@@ -324,8 +344,8 @@ impl TakeOver {
         ready_at.is_none_or(|at| at + Millis::secs(3) < self.forecast_at)
     }
 
-    /// The name of each node that can be adopted now, with its patches: first that of the node, then that of the claim.
-    fn writes(&self) -> Vec<(String, Vec<Write>)> {
+    /// The patches of each machine that can be adopted now: first that of the node, and then that of the claim.
+    fn writes(&self) -> Vec<Vec<Write>> {
         let mut writes = Vec::new();
         for (machine, pool, action) in self.actions() {
             let Action::Adopt { node, adoption, .. } = action else { continue };
@@ -334,9 +354,10 @@ impl TakeOver {
             // Remove the owner, because deleting a NodePool deletes the claims that it owns.
             let mut claim_patch = metadata::adopt_patch(&machine.claim, &claim, pool, adoption);
             claim_patch["metadata"]["ownerReferences"] = Value::Null;
-            let node_patch = metadata::adopt_patch(node, &claim, pool, adoption);
-            let patches = vec![Write::Node(node.name_any(), node_patch), Write::Claim(claim, claim_patch)];
-            writes.push((node.name_any(), patches));
+            writes.push(vec![
+                Write::Node(node.name_any(), metadata::adopt_patch(node, &claim, pool, adoption)),
+                Write::Claim(claim, claim_patch),
+            ]);
         }
         writes
     }
