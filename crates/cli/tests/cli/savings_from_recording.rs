@@ -405,7 +405,8 @@ fn prices_the_report_and_the_recording_pass_through_pipes() {
     let output = savings.stdin(std::fs::File::open(prices).expect("a file")).output().expect("it runs");
     let page = String::from_utf8_lossy(&output.stdout);
     assert!(page.starts_with("<!doctype") && page.ends_with("</html>\n"), "{}", test_env.shown(&output));
-    for text in ["shop · a simulation", "0.0006 EUR", "21 September 2026", "defaults", "error in live tests"] {
+    for text in ["shop · a simulation", "0.0006 EUR", "21 September 2026", "defaults", "error in live tests"]
+    {
         assert!(page.contains(text), "{text}: {page}");
     }
 

@@ -52,7 +52,7 @@ pub fn with_type(mut pool: Value) -> Value {
 fn parse_annotation<T: DeserializeOwned>(pool: &Value, annotation: &str) -> Result<Option<T>, String> {
     let text = pool["metadata"]["annotations"][annotation].as_str();
     let parsed = text.map(serde_json::from_str).transpose();
-    parsed.map_err(|error| format!("its annotation {annotation} is invalid as JSON ({error}). Correct it"))
+    parsed.map_err(|error| format!("its annotation {annotation} is invalid ({error}). Correct its JSON"))
 }
 
 /// The manifest of the last `kubectl apply`. `None` if there is none, or if its limit was already zero.

@@ -130,6 +130,7 @@ async fn resizes_that_keep_failing_are_reported_until_one_succeeds() {
     }
 
     gcs.lock().delay = Duration::ZERO;
+    let deadline = Instant::now() + PATIENCE;
     while is_reported() {
         assert!(Instant::now() < deadline, "the warning stays");
         tokio::time::sleep(Duration::from_millis(100)).await;

@@ -16,7 +16,7 @@ use ostler_model::kube::INSTANCE_TYPE;
 use std::collections::BTreeSet;
 
 /// The API group of the node classes of EKS Auto Mode.
-pub(super) const AUTO_MODE_GROUP: &str = "eks.amazonaws.com";
+pub(crate) const AUTO_MODE_GROUP: &str = "eks.amazonaws.com";
 
 /// Whether the NodePool launches EC2 instances. Those are the only instance types that Ostler has built in.
 pub(super) fn is_on_aws(node_pool: &serde_json::Value) -> bool {

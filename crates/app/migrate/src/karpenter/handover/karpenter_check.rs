@@ -7,7 +7,7 @@
 use super::old_node::OldNode;
 use super::pods::{facts, full_name};
 use super::switch::{self, NodePoolNames, is_unready, is_unreconciled};
-use crate::karpenter::convert::{is_cloud_label, requirement};
+use crate::karpenter::convert::{AUTO_MODE_GROUP, is_cloud_label, requirement};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::Client;
 use kube::api::Api;
@@ -189,9 +189,10 @@ fn can_meet(pool: &Value, rule: &NodeRequirement) -> bool {
 /// Whether Karpenter lets pods select this label although the NodePool does not name it. It knows those of EKS only in
 /// Auto Mode, whose node classes are in the same domain.
 fn is_well_known(pool: &Value, key: &str) -> bool {
-    const EKS: &str = "eks.amazonaws.com";
     match key.split_once('/') {
-        Some((EKS, _)) => pool["spec"]["template"]["spec"]["nodeClassRef"]["group"] == EKS,
+        Some((AUTO_MODE_GROUP, _)) => {
+            pool["spec"]["template"]["spec"]["nodeClassRef"]["group"] == AUTO_MODE_GROUP
+        }
         _ => is_cloud_label(key),
     }
 }
