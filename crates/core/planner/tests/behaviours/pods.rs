@@ -4,7 +4,7 @@ use crate::scenario::{changed, cluster};
 use ostler_model::Millis;
 use ostler_model::kube::{
     Field, NODE_POOL, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, NodeTemplate, PodGroup,
-    VolumeConstraint,
+    VolumeConstraint, node_labels,
 };
 use ostler_planner::{LastMove, Reason};
 use ostler_planner::{Plan, Snapshot};
@@ -78,15 +78,49 @@ fn a_new_node_is_not_expected_to_get_a_label_that_was_added_after_its_launch() {
             pod web cpu=1"
         );
         let plan = changed(&world, |snapshot| {
-            let now = snapshot.now;
+            let (now, labels) = (snapshot.now, node_labels(&snapshot.offerings[0]));
             cluster(snapshot).specs[0].node_selector.insert("team".into(), "web".into());
             let node = &mut cluster(snapshot).nodes[0];
-            node.labels = Default::default();
+            node.labels = labels;
+            node.labels.remove("team");
             node.ready_since = now;
         });
         bought(&plan).len()
     };
     assert_eq!(["new", "old"].map(launches), [0, 1]);
+}
+
+#[test]
+fn a_driver_gets_time_to_label_a_node_of_an_older_configuration() {
+    let plan = changed(&format!("{ZONES}\ninst i1 b running hash=old"), |snapshot| {
+        add_disk(snapshot, EBS, "eu-west-1b");
+        snapshot.offerings[1].launch_hash = "new".into();
+        let (now, labels) = (snapshot.now, snapshot.offerings[1].labels.clone());
+        let node = &mut cluster(snapshot).nodes[0];
+        node.labels = labels;
+        node.ready_since = now;
+    });
+    assert!(bought(&plan).is_empty() && plan.report.unplaced.is_empty(), "{plan:?}");
+}
+
+#[test]
+fn a_suspended_pool_drains_no_node_before_its_replacement() {
+    let world = "
+        policy kubernetes replace_outdated
+        pool a cpu=4 pods=110 max=1 hash=new
+        inst i1 a running hash=old
+        pod web cpu=1 on=n-i1
+        ";
+    let drains = |is_suspended: bool| {
+        let plan = changed(world, |snapshot| {
+            if let ostler_model::WorkloadPolicy::Kubernetes(policy) = &mut snapshot.policy.workload {
+                let rules = policy.pools.entry("a".into()).or_default();
+                (rules.drain_first, rules.is_suspended) = (true, is_suspended);
+            }
+        });
+        plan.steps.iter().any(|step| matches!(step.reason, Reason::Removed { .. }))
+    };
+    assert_eq!([false, true].map(drains), [true, false]);
 }
 
 #[test]
