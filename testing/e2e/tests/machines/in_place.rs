@@ -141,6 +141,11 @@ impl<'a> Switch<'a> {
 
     /// Runs a handover that ends at its first write to this resource, as if it had been killed there.
     async fn stop_at(&self, resource: &str, line: &str) {
+        self.refuse_writes(resource, "request.dryRun && object.metadata.name == 'general'", line).await;
+    }
+
+    /// Runs a handover whose writes to this resource are refused, unless the CEL expression `exception` is true.
+    async fn refuse_writes(&self, resource: &str, exception: &str, line: &str) {
         let is_marked = |object: &str| {
             format!(
                 "({object}.metadata.?annotations['ostler-pool'].hasValue() || {object}.metadata.?annotations['ostler.dev/limits'].hasValue())"
@@ -148,7 +153,7 @@ impl<'a> Switch<'a> {
         };
         let rule = json!({"apiGroups": ["*"], "apiVersions": ["*"], "operations": ["UPDATE"], "resources": [resource]});
         let object = |kind: &str, spec: Value| json!({"apiVersion": "admissionregistration.k8s.io/v1", "kind": kind, "metadata": {"name": "stop"}, "spec": spec});
-        let unchanged = json!([{"expression": format!("{} == {}", is_marked("object"), is_marked("oldObject")), "message": "stop here"}]);
+        let unchanged = json!([{"expression": format!("{exception} || {} == {}", is_marked("object"), is_marked("oldObject")), "message": "stop here"}]);
         self.shell.apply(&object(
             "ValidatingAdmissionPolicy",
             json!({"matchConstraints": {"resourceRules": [rule]}, "validations": unchanged}),
@@ -219,11 +224,13 @@ impl<'a> Switch<'a> {
         self.shell.run(&format!("{} --timeout 1s", self.back), 1, &["stop it first"]).await;
         assert_eq!(self.metadata(), before);
 
-        self.stop_at("nodepools", self.there).await;
+        self.refuse_writes("nodepools", "false", self.there).await;
         assert_eq!(self.metadata(), before);
 
         self.stop_at("nodes", self.there).await;
         self.stop_at("nodeclaims", self.there).await;
+        self.stop_at("nodepools", self.there).await;
+        assert_eq!(self.shell.get(OURS).len(), self.nodes);
         ostler.kill().await.expect("Ostler stops");
         self.shell.run(self.back, 0, &[]).await;
         assert_eq!(self.metadata(), before);
