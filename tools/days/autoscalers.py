@@ -178,5 +178,7 @@ def karpenter(controllers: Path, lab: Lab, day: Day, settings: Settings) -> Auto
         "BATCH_IDLE_DURATION": BATCH_IDLE,
         "BATCH_MAX_DURATION": BATCH_MAX,
         "FEATURE_GATES": ",".join(feature_gates),
+        # Rarer garbage collection leaves more CPU time for the other pairs on this host.
+        "GOGC": "400",
     }
     return Autoscaler([controllers / "karpenter"], environment)
