@@ -14,7 +14,7 @@ mod tests;
 mod types;
 
 pub(crate) use budget::unreadable_schedule;
-pub(crate) use offerings::AUTO_MODE_GROUP;
+pub(crate) use offerings::is_auto_mode;
 pub(crate) use pool::{NODES_MAX, is_cloud_label};
 pub use types::InstanceTypes;
 

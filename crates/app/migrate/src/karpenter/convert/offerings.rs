@@ -15,15 +15,19 @@ use ostler_model::Resources;
 use ostler_model::kube::INSTANCE_TYPE;
 use std::collections::BTreeSet;
 
-/// The API group of the node classes of EKS Auto Mode.
-pub(crate) const AUTO_MODE_GROUP: &str = "eks.amazonaws.com";
-
 /// Whether the NodePool launches EC2 instances. Those are the only instance types that Ostler has built in.
 pub(super) fn is_on_aws(node_pool: &serde_json::Value) -> bool {
     // On AWS, the API group of a node class is also the domain of its nodes' labels.
-    AWS_LABEL_DOMAINS
-        .iter()
-        .any(|group| node_pool["spec"]["template"]["spec"]["nodeClassRef"]["group"] == *group)
+    AWS_LABEL_DOMAINS.contains(&node_class_group(node_pool))
+}
+
+/// Whether the NodePool belongs to EKS Auto Mode, where AWS runs Karpenter.
+pub(crate) fn is_auto_mode(node_pool: &serde_json::Value) -> bool {
+    node_class_group(node_pool) == "eks.amazonaws.com"
+}
+
+fn node_class_group(node_pool: &serde_json::Value) -> &str {
+    node_pool["spec"]["template"]["spec"]["nodeClassRef"]["group"].as_str().unwrap_or_default()
 }
 
 /// Returns the offerings that the NodePool allows, with their prices. The result is empty if no known type matches, or

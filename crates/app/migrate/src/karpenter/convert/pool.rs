@@ -5,7 +5,7 @@
 //! if the daemon converts it again whenever it changes (`follow_node_pools`), instead of once for a file. A "note"
 //! tells the user about a setting that is not converted exactly.
 
-use super::offerings::{AUTO_MODE_GROUP, find_offerings};
+use super::offerings::{find_offerings, is_auto_mode};
 use super::types::InstanceTypes;
 use super::{Source, node_class, requirement};
 use crate::common::convert::{InvalidObject, format_duration, number, taint_text};
@@ -258,7 +258,7 @@ fn template(source: &mut Source<'_>) -> Result<Value, InvalidObject> {
         template["node_class"][key] =
             value.ok_or_else(|| source.invalid(CLASS, &format!("has no `{key}`")))?.into();
     }
-    if source.at(CLASS)["group"] == AUTO_MODE_GROUP {
+    if is_auto_mode(source.object) {
         source.note("it belongs to EKS Auto Mode, where NodeClaims without a NodePool are untested");
     }
 

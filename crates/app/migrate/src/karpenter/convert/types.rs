@@ -1,7 +1,7 @@
 //! Reads the instance types and prices that the user passes as `--instance-types`, and writes the provider's section of
 //! the converted file, which says where Ostler gets them at run time.
 
-use super::offerings::AUTO_MODE_GROUP;
+use super::offerings::is_auto_mode;
 use crate::karpenter::service::{self, DEFAULT_METRICS_URL};
 use ostler_catalogue::Prices;
 use ostler_config::write_settings;
@@ -63,9 +63,7 @@ pub(super) fn provider_section(
     let mut settings = json!({ "type": "nodeclaims" });
     let service_url = objects.iter().find_map(service::metrics_url);
     let url = service_url.as_deref().unwrap_or(DEFAULT_METRICS_URL);
-    let mut node_pools = objects.iter().filter(|object| object["kind"] == "NodePool");
-    let is_auto_mode =
-        node_pools.all(|pool| pool["spec"]["template"]["spec"]["nodeClassRef"]["group"] == AUTO_MODE_GROUP);
+    let are_all_auto_mode = objects.iter().filter(|object| object["kind"] == "NodePool").all(is_auto_mode);
 
     // Choose the source of the prices.
     match types {
@@ -83,7 +81,7 @@ pub(super) fn provider_section(
             settings["prices_file"] = origin.as_str().into();
             notes.push("The instance types are too many to copy. Inside the cluster, mount `prices_file` or set `prices_url`".to_owned());
         }
-        _ if is_auto_mode && service_url.is_none() => notes.push(
+        _ if are_all_auto_mode && service_url.is_none() => notes.push(
             "EKS Auto Mode exports no prices, so the built-in ones of us-east-1 apply. For others, set `prices_file`".to_owned(),
         ),
         _ if are_types_built_in => {

@@ -7,7 +7,7 @@
 use super::old_node::OldNode;
 use super::pods::{facts, full_name};
 use super::switch::{self, NodePoolNames, is_unready, is_unreconciled};
-use crate::karpenter::convert::{AUTO_MODE_GROUP, is_cloud_label, requirement};
+use crate::karpenter::convert::{is_auto_mode, is_cloud_label, requirement};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::Client;
 use kube::api::Api;
@@ -186,13 +186,12 @@ fn can_meet(pool: &Value, rule: &NodeRequirement) -> bool {
     }
 }
 
-/// Whether Karpenter lets pods select this label although the NodePool does not name it. It knows those of EKS only in
-/// Auto Mode, whose node classes are in the same domain.
+/// Whether Karpenter lets pods select this label although the NodePool does not name it. In EKS Auto Mode, the labels
+/// of `eks.amazonaws.com` take the place of those of `karpenter.k8s.aws`.
 fn is_well_known(pool: &Value, key: &str) -> bool {
     match key.split_once('/') {
-        Some((AUTO_MODE_GROUP, _)) => {
-            pool["spec"]["template"]["spec"]["nodeClassRef"]["group"] == AUTO_MODE_GROUP
-        }
+        Some(("eks.amazonaws.com", _)) => is_auto_mode(pool),
+        Some(("karpenter.k8s.aws", _)) => !is_auto_mode(pool),
         _ => is_cloud_label(key),
     }
 }
@@ -259,14 +258,16 @@ mod tests {
     }
 
     #[test]
-    fn the_labels_of_eks_are_known_only_in_auto_mode() {
-        let fits = |group: &str| {
+    fn auto_mode_and_karpenter_on_aws_know_only_their_own_labels() {
+        let fits = |group: &str, domain: &str| {
             let mut pool = pool();
             pool["spec"]["template"]["spec"]["nodeClassRef"] = json!({"group": group});
-            let selector = json!({"nodeSelector": {"eks.amazonaws.com/instance-family": "m6i"}});
+            let selector = json!({"nodeSelector": {(format!("{domain}/instance-family")): "m6i"}});
             reason(&pool, selector, &[]).is_none()
         };
-        assert_eq!(["eks.amazonaws.com", "karpenter.k8s.aws"].map(fits), [true, false]);
+        let (auto_mode, karpenter) = ("eks.amazonaws.com", "karpenter.k8s.aws");
+        assert!(fits(auto_mode, auto_mode) && fits(karpenter, karpenter));
+        assert!(!fits(auto_mode, karpenter) && !fits(karpenter, auto_mode));
     }
 
     #[test]
