@@ -233,8 +233,12 @@ impl TakeOver {
     /// Waits until Ostler manages the adopted nodes of the NodePools that still run, including those that an
     /// interrupted command has adopted. Gives up after [`NOTICED_WITHIN`], and tells `report`.
     async fn wait_until_managed(&mut self, report: &dyn Fn(&str)) -> Result<(), HandoverError> {
-        let deadline = Instant::now() + NOTICED_WITHIN;
         let running = &self.selected - &self.pools.names(node_pool::is_handed_over);
+        if running.is_empty() {
+            return Ok(());
+        }
+
+        let deadline = Instant::now() + NOTICED_WITHIN;
         loop {
             self.machines = list_machines(self.ostler.client()).await?;
             let Some(node) = self.first_unnoticed_node(&running) else { return Ok(()) };
