@@ -265,7 +265,8 @@ mod tests {
             let selector = json!({"nodeSelector": {(format!("{domain}/instance-family")): "m6i"}});
             reason(&pool, selector, &[]).is_none()
         };
-        let (auto_mode, karpenter) = ("eks.amazonaws.com", "karpenter.k8s.aws");
+        let auto_mode = "eks.amazonaws.com";
+        let karpenter = "karpenter.k8s.aws";
         assert!(fits(auto_mode, auto_mode) && fits(karpenter, karpenter));
         assert!(!fits(auto_mode, karpenter) && !fits(karpenter, auto_mode));
     }
