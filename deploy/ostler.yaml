@@ -83,7 +83,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: ostler
-          image: ostler:0.6.0
+          image: ostler:0.7.0
           imagePullPolicy: IfNotPresent
           args: [run, -f, /etc/ostler/ostler.yaml, --store, /var/lib/ostler/ostler.db, --log-format, json,
                  "--listen=0.0.0.0:8270", "--listen=0.0.0.0:9443", --admin-token-secret=ostler/ostler-admin]

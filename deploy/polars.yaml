@@ -80,7 +80,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: ostler
-          image: ostler:0.6.0
+          image: ostler:0.7.0
           imagePullPolicy: IfNotPresent
           args: [run, -f, /etc/ostler/ostler.yaml, --store, /var/lib/ostler/ostler.db, --log-format, json]
           ports: [{name: rest, containerPort: 4001}]

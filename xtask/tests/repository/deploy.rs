@@ -202,7 +202,7 @@ fn reused_values_get_the_defaults_that_they_lack() {
     let more = "{api: {tokenSecret: mine}, permissions: {surge: true}, serviceMonitor: {enabled: true}, \
                 alerts: {enabled: true}, dashboard: {enabled: true}}";
 
-    for release in ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"] {
+    for release in ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"] {
         let old = text(&format!("xtask/tests/chart-values/{release}.yaml"));
         std::fs::write(reusing.chart.join("values.yaml"), &old).expect("a file");
         let file = format!("--values={}", reusing.chart.join("values.yaml").display());

@@ -82,7 +82,7 @@ fn man_pages_and_version() {
     test_env.check("man uncap", expect![[r#"
         .ie \n(.g .ds Aq \(aq
         .el .ds Aq '
-        .TH ostler-uncap 1  "Ostler 0.6.0" 
+        .TH ostler-uncap 1  "Ostler 0.7.0" 
         .SH NAME
         ostler\-uncap \- Restore the configured maximum of a pool
         .SH SYNOPSIS
@@ -161,7 +161,7 @@ fn man_pages_and_version() {
     test_env.check(
         "version",
         expect![[r#"
-        ostler 0.6.0
+        ostler 0.7.0
         --- exit 0
     "#]],
     );

@@ -111,7 +111,7 @@ fn help_and_version_are_results() {
     test_env.check(
         "--version",
         expect![[r#"
-        ostler 0.6.0
+        ostler 0.7.0
         --- exit 0
     "#]],
     );
