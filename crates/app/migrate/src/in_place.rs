@@ -74,7 +74,12 @@ impl PreparedHandover {
     async fn read(request: &Request, ostler: OstlerClient) -> Result<Self, HandoverError> {
         Ok(match request.direction {
             Direction::FromKarpenter => {
-                Self::FromKarpenter(TakeOver::prepare(ostler, &request.node_pools, request.timeout).await?)
+                let takeover = TakeOver::prepare(ostler, &request.node_pools, request.timeout).await?;
+                // A preview is useful even while an admission policy forbids the handover.
+                if !request.is_dry_run {
+                    takeover.check_stoppable().await?;
+                }
+                Self::FromKarpenter(takeover)
             }
             Direction::ToKarpenter => {
                 Self::ToKarpenter(GiveBack::prepare(ostler, &request.node_pools).await?)

@@ -141,11 +141,13 @@ impl<'a> Switch<'a> {
 
     /// Runs a handover that ends at its first write to this resource, as if it had been killed there.
     async fn stop_at(&self, resource: &str, line: &str) {
-        self.refuse_writes(resource, "request.dryRun && object.metadata.name == 'general'", line).await;
+        let exception = "request.dryRun && object.metadata.name == 'general'";
+        self.refuse_writes(resource, exception, line, "Repeat the command").await;
     }
 
     /// Runs a handover whose writes to this resource are refused, unless the CEL expression `exception` is true.
-    async fn refuse_writes(&self, resource: &str, exception: &str, line: &str) {
+    /// The command must fail, and print `advice`.
+    async fn refuse_writes(&self, resource: &str, exception: &str, line: &str, advice: &str) {
         let is_marked = |object: &str| {
             format!(
                 "({object}.metadata.?annotations['ostler-pool'].hasValue() || {object}.metadata.?annotations['ostler.dev/limits'].hasValue())"
@@ -174,7 +176,7 @@ impl<'a> Switch<'a> {
         };
         self.shell.until("the policy applies", || !is_allowed()).await;
 
-        self.shell.run(line, FAILED, &["stop here", "Repeat the command"]).await;
+        self.shell.run(line, FAILED, &["stop here", advice]).await;
         self.shell.kubectl("delete validatingadmissionpolicybinding,validatingadmissionpolicy stop");
         self.shell.until("the policy is gone", is_allowed).await;
     }
@@ -224,7 +226,7 @@ impl<'a> Switch<'a> {
         self.shell.run(&format!("{} --timeout 1s", self.back), 1, &["stop it first"]).await;
         assert_eq!(self.metadata(), before);
 
-        self.refuse_writes("nodepools", "false", self.there).await;
+        self.refuse_writes("nodepools", "false", self.there, "Nothing was changed").await;
         assert_eq!(self.metadata(), before);
 
         self.stop_at("nodes", self.there).await;

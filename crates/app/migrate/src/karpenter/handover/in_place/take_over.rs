@@ -114,6 +114,14 @@ impl TakeOver {
         Ok(takeover)
     }
 
+    /// Checks that the NodePools can be stopped, because their nodes are adopted before that. Changes nothing.
+    ///
+    /// # Errors
+    /// The API server would refuse to stop a NodePool, or has failed.
+    pub async fn check_stoppable(&self) -> Result<(), HandoverError> {
+        Ok(switch::check_stoppable(self.ostler.client(), &self.selected).await?)
+    }
+
     /// The lines that show the user what the takeover would do.
     pub async fn preview(&self) -> Vec<String> {
         let client = self.ostler.client();
@@ -197,8 +205,6 @@ impl TakeOver {
     /// # Errors
     /// Ostler has stopped responding, or the API server failed.
     pub async fn execute(mut self, report: &dyn Fn(&str)) -> Result<Outcome, HandoverError> {
-        switch::check_stoppable(self.ostler.client(), &self.selected).await?;
-
         // Ostler launches for a NodePool as soon as it is stopped, and counts only adopted nodes toward its limits. So
         // it must have the ready nodes first.
         let mut adopted_count = self.adopt_ready_nodes().await?;
