@@ -6,7 +6,7 @@
 use crate::language::{BilingualText, CodedText, Language};
 use crate::read_model::JournalLine;
 use ostler_lifecycle::Event;
-use ostler_model::{InstanceId, Timestamp, WorkloadId};
+use ostler_model::{InstanceId, RemovalCause, Timestamp, WorkloadId};
 use ostler_planner::{Note, Plan, Reason, Step, Subject, Vocabulary};
 use std::collections::BTreeMap;
 
@@ -71,6 +71,8 @@ pub(crate) fn reason_sentence(
     language: Language,
 ) -> String {
     let progress = match (reason, event) {
+        // The machine leaves Ostler's listing, but keeps running under Karpenter.
+        (Reason::Removed { cause: RemovalCause::HandedBack }, _) => ["", ""],
         (Reason::Removed { .. }, Some(Event::TerminationRequested { .. })) => {
             ["; terminating its machine", "。マシンの削除を依頼"]
         }
@@ -122,5 +124,21 @@ fn subject_kind_and_id(subject: &Subject) -> (&'static str, String) {
         Subject::Demand(description) => ("demand", description.clone()),
         // Something inconsistent in the planner's input.
         Subject::Record(description) => ("record", description.clone()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_machine_that_was_handed_back_is_not_called_gone() {
+        let sentence = |cause: RemovalCause| {
+            let reason = Reason::Removed { cause };
+            let event = Event::MachineGone { cause };
+            reason_sentence(&reason, Some(&event), Vocabulary::Kubernetes, Timestamp(0), Language::English)
+        };
+        assert!(sentence(RemovalCause::Underused).ends_with("its machine is gone"));
+        assert!(sentence(RemovalCause::HandedBack).ends_with("keeps running"));
     }
 }

@@ -59,7 +59,7 @@ impl Reason {
             Self::MachineAppeared => "machine created".to_string(),
             Self::MachineAppearedLate => "machine created by an earlier attempt".to_string(),
             Self::MachineRenamed => "the provider gave the machine another id".to_string(),
-            Self::MachineAdopted => "found a machine without a record and adopted it".to_string(),
+            Self::MachineAdopted => "adopted an existing machine".to_string(),
             Self::OwnerUnknown { first, count } => {
                 let more = if *count > first.len() { ", …" } else { "" };
                 format!(
