@@ -141,6 +141,7 @@ impl<'a> Switch<'a> {
 
     /// Runs a handover that ends at its first write to this resource, as if it had been killed there.
     async fn stop_at(&self, resource: &str, line: &str) {
+        // The handover's own dry run must pass. The one that probes the policy, on the NodePool `static`, must not.
         let exception = "request.dryRun && object.metadata.name == 'general'";
         self.refuse_writes(resource, exception, line, "Repeat the command").await;
     }

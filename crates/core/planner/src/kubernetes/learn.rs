@@ -357,11 +357,11 @@ pub(super) fn is_settling(
     // were configured after its launch. Which ones those are is not recorded, so after an edit no configured label is
     // awaited. Those that a driver adds may still appear.
     let offering = draft.offering(instance.offering());
-    let edited_since_launch = offering.filter(|offering| is_outdated(instance, offering));
+    let edited_offering = offering.filter(|offering| is_outdated(instance, offering));
     let declared = offering.and_then(|offering| offering.node.as_deref());
     let may_appear_later = |key: &str| {
         let is_from_provider = declared.is_some_and(|declared| declared.provider_labels.contains_key(key));
-        let may_be_from_edit = edited_since_launch.is_some_and(|offering| offering.labels.contains_key(key));
+        let may_be_from_edit = edited_offering.is_some_and(|offering| offering.labels.contains_key(key));
         !is_from_provider && !may_be_from_edit && key != HOSTNAME
     };
     let has_extra_taint = node.taints.iter().any(|taint| !template.taints.contains(taint));

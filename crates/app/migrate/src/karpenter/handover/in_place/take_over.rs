@@ -199,8 +199,8 @@ impl TakeOver {
         .concat()
     }
 
-    /// Adopts the nodes, stops their NodePools, and checks that Ostler has taken over. `report` is told of each node
-    /// for which that has to wait.
+    /// Adopts the nodes, stops their NodePools, and checks that Ostler has taken over. Progress messages and warnings
+    /// are passed to `report`.
     ///
     /// # Errors
     /// Ostler has stopped responding, or the API server failed.
