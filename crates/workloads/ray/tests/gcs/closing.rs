@@ -72,6 +72,15 @@ async fn close(gcs: &Gcs) -> RayWorkload {
     ray
 }
 
+/// A cluster whose worker was closed by a client that is gone. It is a copy of the one that the client has used,
+/// because a resize that was already sent could still arrive there, and undo what the test does next.
+async fn cluster_after_a_crash() -> Gcs {
+    let gcs = cluster();
+    drop(close(&gcs).await);
+    let script = gcs.lock().clone();
+    Gcs::start(script)
+}
+
 #[tokio::test]
 async fn a_closed_node_is_observed_at_its_full_size_and_loses_freed_cpus() {
     let gcs = cluster();
@@ -147,8 +156,7 @@ async fn a_client_that_stops_reopens_its_nodes() {
 
 #[tokio::test]
 async fn after_a_crash_another_client_finds_the_node() {
-    let gcs = cluster();
-    drop(close(&gcs).await);
+    let gcs = cluster_after_a_crash().await;
 
     let shadow = client(&gcs, Access::ReadOnly);
     assert_eq!(
@@ -164,8 +172,7 @@ async fn after_a_crash_another_client_finds_the_node() {
 
 #[tokio::test]
 async fn nodes_can_be_reopened_without_a_plan() {
-    let gcs = cluster();
-    drop(close(&gcs).await);
+    let gcs = cluster_after_a_crash().await;
     client(&gcs, Access::ReadWrite).reopen_nodes().await.expect("the nodes are reopened");
     assert_eq!(cpus_in_ray(&gcs), 16.0);
 }
@@ -185,8 +192,7 @@ async fn an_open_node_that_somebody_else_has_resized_is_left_alone() {
 
 #[tokio::test]
 async fn a_closed_node_that_somebody_else_has_resized_is_left_alone() {
-    let gcs = cluster();
-    drop(close(&gcs).await);
+    let gcs = cluster_after_a_crash().await;
     resize_by_hand(&gcs, 10.0);
 
     let restarted = client(&gcs, Access::ReadWrite);
