@@ -362,13 +362,14 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         if std::thread::panicking() {
             #[allow(clippy::print_stderr, reason = "a failed test says where to look")]
-            for entry in fs::read_dir(self.dir.path())
-                .into_iter()
-                .flatten()
-                .flatten()
-                .filter(|e| e.path().is_file() && !e.file_name().to_string_lossy().contains(".db"))
+            for entry in
+                fs::read_dir(self.dir.path()).into_iter().flatten().flatten().filter(|e| e.path().is_file())
             {
                 let name = entry.file_name().to_string_lossy().into_owned();
+                // SQLite's files would turn the test's log into a binary file.
+                if name.contains(".db") || name.contains(".history") {
+                    continue;
+                }
                 let text = self.log(&name);
                 let from = text.char_indices().rev().nth(2000).map_or(0, |(at, _)| at);
                 eprintln!("---- {name} of Ray {} ----\n{}", self.options.version, &text[from..]);
