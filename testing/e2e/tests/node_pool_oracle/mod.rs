@@ -12,7 +12,7 @@ use ostler_migrate::karpenter::differences::DIFFERENCES;
 use ostler_testkit::kube::{Controller, karpenter_crds};
 use ostler_testkit::last_lines;
 use serde_json::{Value, json};
-use situation::{Outcome, RUN_LABEL, Situation, Step, TYPE_SUFFIX};
+use situation::{Outcome, RUN_LABEL, Situation, Step, TYPE_SUFFIX, Turn};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -144,15 +144,15 @@ async fn each_situation_ends_as_the_table_says() {
     check_differences(&runs, &dry_run, &world.status().await);
     world.hand_over(&names).await;
 
-    // When Karpenter replaces a node, it also launches nodes for all pending pods, and waits for those. The pods of one
-    // situation could then hold up another, so all new pods get their nodes first.
-    runs.sort_by_key(|run| !run.situation.adds_pods());
-    let adding = runs.partition_point(|run| run.situation.adds_pods());
-    take_last_steps(&world, &runs[..adding]).await;
-    wait_for_outcomes(&cluster, &world, &mut runs[..adding], Duration::ZERO).await;
+    runs.sort_by_key(|run| run.situation.turn());
+    for turn in [Turn::NewPods, Turn::Others, Turn::Spot] {
+        let start = runs.partition_point(|run| run.situation.turn() < turn);
+        let end = runs.partition_point(|run| run.situation.turn() <= turn);
+        take_last_steps(&world, &runs[start..end]).await;
 
-    take_last_steps(&world, &runs[adding..]).await;
-    wait_for_outcomes(&cluster, &world, &mut runs, OBSERVED_FOR).await;
+        let least_time = if turn == Turn::Spot { OBSERVED_FOR } else { Duration::ZERO };
+        wait_for_outcomes(&cluster, &world, &mut runs[..end], least_time).await;
+    }
 }
 
 /// Does what the situations say happens after the switch.

@@ -74,6 +74,19 @@ pub(super) struct App {
     pod: Value,
 }
 
+/// When a situation takes its step after the switch. Karpenter acts on all NodePools together, so some situations
+/// would otherwise affect each other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Turn {
+    /// When Karpenter replaces a node, it also launches nodes for all pending pods, and waits for those. So all new
+    /// pods get their nodes first.
+    NewPods,
+    Others,
+    /// Even without `SpotToSpotConsolidation`, Karpenter replaces a spot node if the same command removes an on-demand
+    /// node. So spot nodes become underused only once no other node is left to remove.
+    Spot,
+}
+
 /// What a user sees in the end. An expectation leaves out what does not matter.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -113,10 +126,15 @@ impl Situation {
         own.as_ref().or(self.both.as_ref()).unwrap_or_else(|| panic!("{} expects nothing", self.name))
     }
 
-    /// Whether pods are created after the switch.
-    pub(super) fn adds_pods(&self) -> bool {
+    pub(super) fn turn(&self) -> Turn {
         let replicas_before = |name| self.apps.get(name).map_or(0, |app| app.replicas);
-        self.then.apps.iter().any(|(name, app)| app.replicas > replicas_before(name))
+        if self.then.apps.iter().any(|(name, app)| app.replicas > replicas_before(name)) {
+            Turn::NewPods
+        } else if self.capacity_type.as_deref() == Some("spot") {
+            Turn::Spot
+        } else {
+            Turn::Others
+        }
     }
 
     pub(super) fn is_static(&self) -> bool {
