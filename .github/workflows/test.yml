@@ -19,7 +19,7 @@ jobs:
   test:
     name: ${{ matrix.part }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: ${{ matrix.part == 'days' && 300 || 90 }}
     strategy:
       fail-fast: false
       matrix:

@@ -31,7 +31,12 @@ def module(part: str, system: Program, name: str, cores: float) -> Job:
 async def days(suite: Suite) -> None:
     sim = await suite.program("sim")
     tests = sim.tests("--ignored", "--skip=crash::one_crash")
-    await suite.run(*(tests_of("days", sim, 0, "--ignored", "--exact", test, name=test) for test in tests))
+    # The longest tests go last, so that a run with a deadline finishes the others.
+    tests.sort(key=lambda test: test.startswith("app_availability::"))
+    jobs = [tests_of("days", sim, 0, "--ignored", "--exact", test, name=test) for test in tests]
+    # Many of these tests use every core. Together they would starve the builds of other parts, so they take turns.
+    # The longest needs two CPU hours on a slow machine.
+    await suite.run(*(replace(job, lock="days", timeout_s=4 * 3600) for job in jobs))
 
 
 async def ray(suite: Suite) -> None:
