@@ -37,19 +37,19 @@ build-tools:
 	@$(CHECKED_PYTHON) tools/suite/needs.py
 
 demo: build-tools ## Scale a real Ray cluster (KEEP=1 leaves it running)
-	$(call step,installing Ray and building ostler (about five minutes the first time))
+	$(call step,installing Ray and building ostler (up to ten minutes the first time))
 	@trap 'kill %1 2>/dev/null || true' EXIT; cargo build --bin ostler & tools/ray-env/make.sh $(NEWEST_RAY); wait $$!
 	$(call step,the demo)
 	$(RAY)/bin/python tools/demo/ray.py $(DEBUG)/ostler
 
 demo-polars: build-tools ## Scale the workers of a Polars cluster
-	$(call step,building ostler (about five minutes the first time))
+	$(call step,building ostler (up to ten minutes the first time))
 	cargo build --bin ostler
 	$(call step,the demo)
 	$(PYTHON) tools/polars/demo.py $(DEBUG)/ostler
 
 demo-kubernetes: build-tools kubernetes-env ## Scale a real Kubernetes cluster (KEEP=1 leaves it running)
-	$(call step,building ostler (about five minutes the first time))
+	$(call step,building ostler (up to ten minutes the first time))
 	cargo build --bin ostler --example kubernetes_demo
 	$(call step,the demo)
 	KUBE_LAB=$${KUBE_LAB:-$(CACHE)/kubernetes-env/run} $(DEBUG)/examples/kubernetes_demo $(DEBUG)/ostler
@@ -59,7 +59,7 @@ TRIPLE_arm64 := aarch64-unknown-linux-gnu
 TRIPLE = $(or $(TRIPLE_$(ARCH)),$(error ARCH is amd64 or arm64, not $(ARCH)))
 
 dist: helm ## Build a wheel, a tarball, an image and the chart (ARCH=arm64 for Arm)
-	$(call step,building the packages (about 25 minutes on two cores the first time))
+	$(call step,building the packages (about 30 minutes on two cores the first time))
 	$(if $(ARCH),rustup target add $(TRIPLE))
 	tools/dist/package.sh dist$(ARCH:%=/%) --release --zig --compatibility manylinux_2_17 \
 		$(if $(ARCH),--target $(TRIPLE))
