@@ -53,13 +53,14 @@ async def kubernetes(suite: Suite) -> None:
     needs = ["controllers", "karpenter-crds", "helm", "moto-env", "ray-env", "prometheus-env"]
     system = await suite.program("system", *needs)
     cores = dict.fromkeys(["scheduler_agreement", "machines", "kube_client", "kwok", "kube_lab"], CONTROL_PLANE)
+    following = system.module("following")
     # The series against a mock run twenty Ostlers at once.
-    heavy = {test: ALONE if "mock" in test else BUSY for test in system.module("following") if "::series_" in test}
+    heavy = {test: ALONE if "mock" in test else BUSY for test in following if "::series_" in test}
     # An unoptimized Ostler needs a CPU minute to convert and plan a hundred large NodePools.
-    heavy |= {test: BUSY for test in system.module("following") if "::many_pools::" in test}
+    heavy |= {test: BUSY for test in following if "::many_pools::" in test}
     # Each of these starts a control plane of its own.
-    with_crds = [test for test in system.module("following") if "::crds::" in test]
-    others = [test for test in system.module("following") if test not in heavy and test not in with_crds]
+    with_crds = [test for test in following if "::crds::" in test]
+    others = [test for test in following if test not in heavy and test not in with_crds]
     # Moto and Karpenter keep a core busy for each of these tests, and that of the EKS page measures times.
     on_aws = {test: ALONE if "::eks::" in test else BUSY for test in system.module("karpenter_aws")}
     long_ones = [named_tests("kubernetes", system, share, [test], test) for test, share in heavy.items()]
