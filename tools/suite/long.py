@@ -35,7 +35,7 @@ async def days(suite: Suite) -> None:
     tests.sort(key=lambda test: test.startswith("app_availability::"))
     jobs = [tests_of("days", sim, 0, "--ignored", "--exact", test, name=test) for test in tests]
     # Many of these tests use every core. Together they would starve the builds of other parts, so they take turns.
-    # The longest needs about 80 CPU minutes on a slow machine.
+    # The longest needs about 110 CPU minutes on a slow machine.
     await suite.run(*(replace(job, lock="days", timeout_s=4 * 3600) for job in jobs))
 
 
