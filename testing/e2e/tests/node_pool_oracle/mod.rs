@@ -80,7 +80,9 @@ impl<'s> Run<'s> {
         }
 
         for (name, app) in &step.apps {
-            let object = if self.situation.apps.contains_key(name) {
+            let exists = self.situation.apps.contains_key(name)
+                || (is_after_switch && self.situation.before_switch.apps.contains_key(name));
+            let object = if exists {
                 json!({"kind": "Deployment", "spec": {"replicas": app.replicas}})
             } else {
                 app.object(&self.name, name)
@@ -131,9 +133,7 @@ async fn each_situation_ends_as_the_table_says() {
     let account = cluster.lab.kubeconfig_of("ostler", "ostler").await;
     let mut world = World::new(cluster.lab.kubeconfig(), &account).await;
     launch_first_nodes(&world, &mut runs).await;
-    for run in &runs {
-        run.take_step(&world, &run.situation.before_switch, false).await;
-    }
+    take_steps_before_switch(&world, &runs).await;
 
     start_ostler(&mut world, &runs).await;
     let ostlers = runs.iter().filter(|run| run.is_ostlers && !run.situation.is_static());
@@ -153,6 +153,15 @@ async fn each_situation_ends_as_the_table_says() {
         let least_time = if turn == Turn::Spot { OBSERVED_FOR } else { Duration::ZERO };
         wait_for_outcomes(&cluster, &world, &mut runs[..end], least_time).await;
     }
+}
+
+/// Does what the situations say happens before the switch, and waits until the new pods run.
+async fn take_steps_before_switch(world: &World, runs: &[Run<'_>]) {
+    for run in runs {
+        run.take_step(world, &run.situation.before_switch, false).await;
+    }
+    let apps = runs.iter().flat_map(|run| run.situation.apps_at_switch().into_values());
+    wait_for_running_pods(world, apps.map(|app| app.replicas).sum()).await;
 }
 
 /// Does what the situations say happens after the switch.
@@ -206,15 +215,20 @@ async fn launch_first_nodes(world: &World, runs: &mut [Run<'_>]) {
             world.apply(&name, node_pool).await;
         }
     }
-    let all_run = async || {
-        world.list("Pod", RUN_LABEL).await.iter().all(|pod| pod.data["status"]["phase"] == "Running")
-    };
-    world.until("all pods run", all_run).await;
+    wait_for_running_pods(world, pod_count).await;
 
     let nodes = world.list("Node", RUN_LABEL).await;
     for run in runs {
         run.old_nodes = run.own(&nodes).iter().map(|node| node.name_any()).collect();
     }
+}
+
+async fn wait_for_running_pods(world: &World, count: usize) {
+    let all_run = async || {
+        let pods = world.list("Pod", RUN_LABEL).await;
+        pods.len() == count && pods.iter().all(|pod| pod.data["status"]["phase"] == "Running")
+    };
+    world.until("all pods run", all_run).await;
 }
 
 async fn start_ostler(world: &mut World, runs: &[Run<'_>]) {
@@ -263,7 +277,9 @@ async fn wait_for_outcomes(cluster: &Cluster, world: &World, runs: &mut [Run<'_>
             let seen = run.observe(&pods, &nodes);
             let expected = run.situation.expected(run.is_ostlers);
             if !seen.meets(expected) {
-                unmet.push((run.name.clone(), format!("{seen:?}, but expected {expected:?}")));
+                let count = run.old_nodes.len();
+                let problem = format!("{seen:?}, but expected {expected:?} (nodes at the switch: {count})");
+                unmet.push((run.name.clone(), problem));
             }
         }
 

@@ -32,7 +32,8 @@ pub(super) struct Situation {
     pub(super) has_cheaper_node_pool: bool,
     /// Whether Ostler waits as long as it does by default, instead of seconds.
     pub(super) has_default_waits: bool,
-    /// The apps for which Karpenter launches nodes at the start, by name.
+    /// The apps for which Karpenter launches nodes at the start, by name. kube-scheduler does not follow Karpenter's
+    /// plan, so these pods must fit their nodes in only one way.
     pub(super) apps: BTreeMap<String, App>,
     /// What happens once those run.
     pub(super) before_switch: Step,
@@ -126,8 +127,14 @@ impl Situation {
         own.as_ref().or(self.both.as_ref()).unwrap_or_else(|| panic!("{} expects nothing", self.name))
     }
 
+    /// The apps that run at the time of the switch, by name.
+    pub(super) fn apps_at_switch(&self) -> BTreeMap<&String, &App> {
+        self.apps.iter().chain(&self.before_switch.apps).collect()
+    }
+
     pub(super) fn turn(&self) -> Turn {
-        let replicas_before = |name| self.apps.get(name).map_or(0, |app| app.replicas);
+        let apps_at_switch = self.apps_at_switch();
+        let replicas_before = |name| apps_at_switch.get(name).map_or(0, |app| app.replicas);
         if self.then.apps.iter().any(|(name, app)| app.replicas > replicas_before(name)) {
             Turn::NewPods
         } else if self.capacity_type.as_deref() == Some("spot") {

@@ -116,20 +116,24 @@
   then: {apps: {web: {replicas: 0}}}
   both: {kept: 0, new: []}
 
+# Each filler leaves room for one pod of `web`. If `web` came first, kube-scheduler could put both pods on one node.
 - name: underused
-  apps: &two_half_empty_nodes {filler: {replicas: 2}, web: {replicas: 2, cpu: 0.8}}
+  apps: &two_fillers {filler: {replicas: 2}}
+  before_switch: &web_beside_each_filler {apps: {web: {replicas: 2, cpu: 0.8}}}
   then: &filler_leaves {apps: {filler: {replicas: 0}}}
   both: {running: 2, kept: 1, new: []}
 
 - name: when-empty-keeps-underused
   node_pool: {disruption: {consolidationPolicy: WhenEmpty}}
-  apps: *two_half_empty_nodes
+  apps: *two_fillers
+  before_switch: *web_beside_each_filler
   then: *filler_leaves
   both: {running: 2, kept: 2, new: []}
 
 - name: balanced
   node_pool: {disruption: {consolidationPolicy: Balanced}}
-  apps: *two_half_empty_nodes
+  apps: *two_fillers
+  before_switch: *web_beside_each_filler
   then: *filler_leaves
   difference: balanced
   both: {running: 2, kept: 1, new: []}
@@ -149,7 +153,8 @@
 
 - name: own-wait
   has_default_waits: true
-  apps: *two_half_empty_nodes
+  apps: *two_fillers
+  before_switch: *web_beside_each_filler
   then: *filler_leaves
   difference: wait
   karpenter: {running: 2, kept: 1}
@@ -196,7 +201,8 @@
 
 - name: budget-for-empty-allows-underused
   budgets: [{nodes: "0", reasons: [Empty]}]
-  apps: *two_half_empty_nodes
+  apps: *two_fillers
+  before_switch: *web_beside_each_filler
   then: *filler_leaves
   both: {running: 2, kept: 1, new: []}
 
